@@ -29,7 +29,7 @@ internal sealed class OperationQueue(IGroupClient group, BatchRoom room)
     // The lock guards the fields below it. A change stays in the queue until it has ended.
     private readonly Lock _lock = new();
     private readonly Queue<QueuedChange> _changes = [];
-    private volatile bool _isRunning;
+    private bool _isRunning;
     private TaskCompletionSource? _enough;
     private int _wanted;
 
@@ -52,8 +52,6 @@ internal sealed class OperationQueue(IGroupClient group, BatchRoom room)
         if (cancellationToken.IsCancellationRequested)
             return ValueTask.FromCanceled<CommandResult>(cancellationToken);
         var change = new QueuedChange(command, room.Time.GetTimestamp(), cancellationToken);
-        if (!_isRunning && !(change.FitsIntoBatch && group.TakesBatches))
-            return group.ProposeAsync(command, cancellationToken);
         if (!TryAdd(change, out var mustStart))
             return RefuseAsync<CommandResult>(change.Bytes);
         if (mustStart)
@@ -123,7 +121,7 @@ internal sealed class OperationQueue(IGroupClient group, BatchRoom room)
         }
     }
 
-    /// <summary>Returns the next changes of one kind; null if there is none, and the loop must end.</summary>
+    /// <summary>Returns the next operations, or one write; null if nothing waits, and the loop must end.</summary>
     private List<QueuedChange>? Take()
     {
         var timeout = group.WriteTimeout;
@@ -145,7 +143,7 @@ internal sealed class OperationQueue(IGroupClient group, BatchRoom room)
                 // A much younger call would lose most of its time limit.
                 var isYoung = room.Time.GetElapsedTime(first.Began, change.Began) > timeout / 2;
                 bytes += change.Bytes;
-                if (isYoung || bytes > room.MaxBatchBytes || change.FitsIntoBatch != first.FitsIntoBatch)
+                if (isYoung || bytes > room.MaxBatchBytes || !change.FitsIntoBatch || !first.FitsIntoBatch)
                     break;
                 if (!change.Task.IsCompleted)
                     taken.Add(change);
