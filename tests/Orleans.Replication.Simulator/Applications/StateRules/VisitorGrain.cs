@@ -56,8 +56,18 @@ internal abstract class VisitorBase(
         }
 
         await stored!.ReadStateAsync();
+        var before = stored.State;
         stored.State = visit;
-        await stored.WriteStateAsync();
+        try
+        {
+            await stored.WriteStateAsync();
+        }
+        catch (Exception error) when (error.GetBaseException() is ReplicationUnavailableException)
+        {
+            // Nothing was written, so no expiry would ever end this value.
+            stored.State = before;
+            throw;
+        }
     }
 
     public async Task<int> Read(bool isReplicated)
