@@ -120,10 +120,10 @@ public sealed class BackupTests
         using var folder = new BackupFolder();
         await using var cluster = await StartWithRecordsAsync();
         var bytes = await File.ReadAllBytesAsync(await folder.BackUpAsync(cluster.Members[0]));
-        bytes[8] = 7;
+        bytes[8] = ClusterVersions.Newest + 1;
         await File.WriteAllBytesAsync(folder["later"], bytes);
         var refused = await Assert.ThrowsAsync<RaftStorageException>(() => RaftBackup.ReadInfoAsync(folder["later"]));
-        Assert.Contains("format version 7", refused.Message, StringComparison.Ordinal);
+        Assert.Contains($"format version {bytes[8]}", refused.Message, StringComparison.Ordinal);
     }
 
     [Fact]
