@@ -77,6 +77,14 @@ internal sealed class StoreActs(ApplicationWorld world, DataActs data)
             compares = reply.Says("needs attention");
             foreach (var provider in Providers.Where(_ => compares && reply.Says("stores accept")))
                 await _terminal.RunAsync($"stores accept {direction}/{provider}");
+
+            // The row of a dormant grain waits for its first call if its key fits several grains.
+            if (reply.Says("Call that grain once"))
+            {
+                await world.Healed;
+                await world.Users.CheckAsync(wakesAll: true);
+            }
+
             return reply.IsDone ? null : reply;
         });
         if (failed is not null)
