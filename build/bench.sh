@@ -49,6 +49,7 @@
 #   build/bench.sh leases [--rounds N] [--calls N]        a call of a grain of the Raft directory with the activation lease, beside one without it
 #   build/bench.sh storage --directory                    calls and new grains with the Raft directory for all grains, beside Orleans' default directory
 #   build/bench.sh directory [--grains N...] [--rounds N] a silo with 20,000 and 200,000 active grains: its stop, and the cleanup after its loss
+#     ... --only-kills                                    only the cleanup
 #   build/bench.sh streams [--events N] [--rounds N]      published events a second, until their delivery, beside Orleans' memory streams
 #   build/bench.sh streams --idle 100000 [--rounds N]     the processor time of an event beside that many idle streams, and beside 1,000
 #   build/bench.sh dashboard [--rounds N]                 the processor time that open pages of the dashboard cost three silos

@@ -195,7 +195,7 @@ internal sealed class TableTransaction(StateStore store, StateBatch batch, byte[
     }
 
     /// <summary>
-    /// Writes or deletes a record that has no value, without reading it. The log then says that there was no record
+    /// Deletes a record, or writes one that has no value, without reading it. The log then says that there was no record
     /// before, so no replica reads it either. Use it only in a table that ignores <see cref="RecordChange"/>.
     /// </summary>
     public void SetUnread(ReadOnlySpan<byte> key, bool exists)

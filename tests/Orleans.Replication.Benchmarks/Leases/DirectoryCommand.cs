@@ -26,6 +26,7 @@ internal sealed class DirectoryCommand : System.CommandLine.Command
 
     private readonly WorkOption _work = new();
     private readonly Option<int> _rounds = new("--rounds") { DefaultValueFactory = _ => 3 };
+    private readonly Option<bool> _onlyKills = new("--only-kills") { Description = "Measures only the cleanup." };
     private readonly Option<int[]> _grains = new("--grains")
     {
         AllowMultipleArgumentsPerToken = true,
@@ -34,7 +35,7 @@ internal sealed class DirectoryCommand : System.CommandLine.Command
 
     public DirectoryCommand() : base("directory", "Measures the stop and the loss of a silo with many active grains.")
     {
-        foreach (var option in (Option[])[_work, _rounds, _grains])
+        foreach (var option in (Option[])[_work, _rounds, _onlyKills, _grains])
             Options.Add(option);
         SetAction(RunAsync);
     }
@@ -51,6 +52,9 @@ internal sealed class DirectoryCommand : System.CommandLine.Command
         var firstKey = 0;
         for (var round = 0; round < 2 * arguments.GetValue(_rounds); round++)
         {
+            var isKilled = round % 2 == 1;
+            if (!isKilled && arguments.GetValue(_onlyKills))
+                continue;
             foreach (var grains in sizes)
             {
                 await using var victim = SiloProcess.Start(plan[2]);
@@ -58,7 +62,7 @@ internal sealed class DirectoryCommand : System.CommandLine.Command
                 var keys = Enumerable.Range(firstKey, grains);
                 firstKey += grains;
                 var trial = new Trial(observer.Services, victim, plan[2].SiloPort, cancellationToken);
-                results.Add(await trial.RunAsync([.. keys], isKilled: round % 2 == 1));
+                results.Add(await trial.RunAsync([.. keys], isKilled));
                 await Console.Error.WriteLineAsync($"{results[^1]}");
             }
         }

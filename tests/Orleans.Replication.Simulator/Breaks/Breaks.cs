@@ -111,6 +111,8 @@ internal static class Breaks
             World: "Restarts.The_last_silo_stops_without_waiting_for_a_majority"),
         new("ordinary grains use Orleans' directory", typeof(Applications.Settings), "UseRaftDirectory", nameof(Nothing),
             World: "DirectoryForAll.A_rollout_keeps_calls_linearizable_and_loses_no_save"),
+        new("each entry of a stopping silo has its own command", typeof(Providers.GrainDirectories.JointRemovals), "TryJoinAsync",
+            nameof(FalseTask), World: "DirectoryLoad.The_removals_of_a_stopping_silo_share_their_commands"),
         new("an outage ends the cleanup of the directory", typeof(Providers.GrainDirectories.RaftGrainDirectory), "IsOutage",
             nameof(False), World: "DirectoryLoad.The_cleanup_continues_after_an_outage"),
         new("an earlier incarnation stays active", typeof(RaftMembershipTable), "IsEarlierIncarnation", nameof(False),
@@ -121,6 +123,8 @@ internal static class Breaks
     public static bool Nothing() => false;
 
     public static bool True(out bool __result) => Return(true, out __result);
+
+    private static bool FalseTask(out Task<bool> __result) => Return(Task.FromResult(false), out __result);
 
     private static bool False(out bool __result) => Return(false, out __result);
 

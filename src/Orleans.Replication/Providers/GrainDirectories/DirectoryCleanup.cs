@@ -1,12 +1,13 @@
 using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Raft;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Providers.GrainDirectories;
 
 /// <summary>
-/// Removes the entries of dead silos from one group, in bounded steps. Any silo can repeat or continue the work. It uses
-/// only commands that the leaders of all releases run.
+/// Removes the entries of dead silos from one group, in bounded steps. Any silo can repeat or continue the work.
+/// From cluster version 7 on, a step is one command. Before that, each entry needs its own.
 /// </summary>
 /// <param name="group">The group.</param>
 /// <param name="directory">The prefix of all keys of the directory.</param>
@@ -17,7 +18,7 @@ internal sealed class DirectoryCleanup(
     TimeProvider time)
 {
     private const string Table = DirectoryStateTable.TableName;
-    private const int StepEntries = 256;
+    private const int StepEntries = DirectoryStateTable.StepEntries;
 
     /// <summary>How long a silo leaves the work to another one that is at the same entries.</summary>
     private static readonly TimeSpan YieldTime = TimeSpan.FromMilliseconds(500);
@@ -28,8 +29,11 @@ internal sealed class DirectoryCleanup(
         var rest = ListOf(silo) with { MaxRecords = StepEntries };
         var prefixBytes = rest.First.Length;
         var keys = await ReadKeysAsync(rest, cancellationToken).ConfigureAwait(false);
-        if (keys.Count is > 0 and < StepEntries && await TryRemoveAllAsync(silo, cancellationToken).ConfigureAwait(false))
+        if (keys.Count > 0 && group.TakesBatches)
+        {
+            await RemoveOnLeaderAsync(silo, keys[0].AsMemory(prefixBytes), cancellationToken).ConfigureAwait(false);
             return;
+        }
 
         while (keys.Count > 0)
         {
@@ -63,18 +67,13 @@ internal sealed class DirectoryCleanup(
         return [.. snapshot.ScanRange(range.First, range.End).Take(range.MaxRecords).Select(record => record.Key.ToArray())];
     }
 
-    /// <returns>False if the entries do not fit into one command.</returns>
-    private async Task<bool> TryRemoveAllAsync(SiloAddress silo, CancellationToken cancellationToken)
+    private async Task RemoveOnLeaderAsync(SiloAddress silo, ReadOnlyMemory<byte> grain, CancellationToken cancellationToken)
     {
-        var command = new Command(Table, directory, new DirectoryCommand.UnregisterSilos([silo]).Encode());
-        try
+        while (!grain.IsEmpty)
         {
-            await propose(group, command, cancellationToken).ConfigureAwait(false);
-            return true;
-        }
-        catch (OperationRejectedException)
-        {
-            return false;
+            var command = new Command(Table, directory, new DirectoryCommand.UnregisterStep(silo, grain).Encode());
+            var result = await propose(group, command, cancellationToken).ConfigureAwait(false);
+            grain = FieldReader.Record(result.Payload).Rest();
         }
     }
 

@@ -3,6 +3,7 @@ using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.StateMachine;
 using Orleans.Replication.Tables;
 using Orleans.Runtime;
 
@@ -17,6 +18,9 @@ internal sealed class DirectoryStateTable()
 {
     /// <summary>The table's name.</summary>
     public const string TableName = "grain-directory";
+
+    /// <summary>The most entries that one step of a cleanup removes.</summary>
+    public const int StepEntries = 256;
 
     private const byte EntryKind = 1;
     private const byte OnSiloKind = 2;
@@ -52,7 +56,14 @@ internal sealed class DirectoryStateTable()
     public override void NameRecords(ReadOnlySpan<byte> key, ReadOnlyMemory<byte> payload, INeededRecords needed)
     {
         var reader = FieldReader.Record(payload);
-        if (Decode(ref reader) is DirectoryCommand.Register register)
+        var command = Decode(ref reader);
+        if (command is DirectoryCommand.UnregisterMany many)
+        {
+            foreach (var removal in many.Entries)
+                needed.Add(ListedEntry(key, removal.Grain.Span));
+        }
+
+        if (command is DirectoryCommand.Register register)
             needed.Add(OnSiloKey(key, register.Entry.Silo));
         if (needed.TryGet(key, out var current))
             needed.Add(OnSiloKey(key, DirectoryEntry.Decode(current.Value).Silo));
@@ -71,7 +82,7 @@ internal sealed class DirectoryStateTable()
     protected override bool Validate(in DirectoryCommand command, FieldReader key)
     {
         key.Skip();
-        if (command is DirectoryCommand.UnregisterSilos)
+        if (command is DirectoryCommand.UnregisterSilos or DirectoryCommand.UnregisterMany or DirectoryCommand.UnregisterStep)
             return key.IsEnd;
         if (key.Byte() != EntryKind)
             return false;
@@ -102,6 +113,12 @@ internal sealed class DirectoryStateTable()
                 foreach (var silo in unregister.Silos)
                     RemoveSilo(context.Key, silo, state);
                 return CommandOutcome.Ok();
+            case DirectoryCommand.UnregisterMany many:
+                RemoveMany(context.Key, many, state);
+                return CommandOutcome.Ok();
+            case DirectoryCommand.UnregisterStep step:
+                var next = RemoveStep(context, step, state);
+                return CommandOutcome.Ok(FieldWriter.Record().Rest(next.Span).ToArray());
             default:
                 return CommandOutcome.Ok();
         }
@@ -113,6 +130,53 @@ internal sealed class DirectoryStateTable()
 
     private static bool Matches(DirectoryEntry current, DirectoryEntry? previous) =>
         previous is not null && current.Silo.Equals(previous.Silo) && (previous.Activation.IsDefault || previous.Activation == current.Activation);
+
+    private static void RemoveMany(ReadOnlySpan<byte> directory, DirectoryCommand.UnregisterMany many, IStateTransaction state)
+    {
+        foreach (var removal in many.Entries)
+        {
+            var key = ListedEntry(directory, removal.Grain.Span);
+            var current = state.TryGet(key, out var record) ? DirectoryEntry.Decode(record.Value) : null;
+            if (current?.Activation != removal.Activation)
+                continue;
+            DeleteUnread(key, state);
+            DeleteUnread(OnSiloKey(key, current.Silo), state);
+        }
+    }
+
+    /// <returns>The first grain that is left; empty if there is none.</returns>
+    private static ReadOnlyMemory<byte> RemoveStep(
+        in CommandContext context, DirectoryCommand.UnregisterStep step, IStateTransaction state)
+    {
+        var list = RecordRange.Prefix(OnSilo(context.Key, step.Silo));
+        byte[] first = [.. list.First.Span, .. step.FirstGrain.Span];
+        var keys = state.ScanRange(first, list.End).Take(StepEntries + 1).Select(record => record.Key).ToList();
+
+        // Each grain has two keys, and the log adds a few bytes to each.
+        var spareBytes = (context.MaxCommandBytes ?? int.MaxValue) / 4;
+        foreach (var (position, key) in keys.Index())
+        {
+            var grain = key[list.First.Length..];
+            spareBytes -= key.Length;
+            if (position == StepEntries || (position > 0 && spareBytes < 0))
+                return grain;
+            DeleteUnread(key.Span, state);
+            DeleteUnread(ListedEntry(context.Key, grain.Span), state);
+        }
+
+        return default;
+    }
+
+    /// <summary>
+    /// An entry and its record in a list exist only together. Reading both would take most of the time of a cleanup.
+    /// </summary>
+    private static void DeleteUnread(ReadOnlySpan<byte> key, IStateTransaction state)
+    {
+        if (state is TableTransaction stored)
+            stored.SetUnread(key, exists: false);
+        else
+            state.Delete(key);
+    }
 
     private static void RemoveSilo(ReadOnlySpan<byte> directory, SiloAddress silo, IStateTransaction state)
     {
@@ -166,67 +230,4 @@ internal sealed record DirectoryEntry(SiloAddress Silo, ActivationId Activation,
 
     /// <summary>Reads the fields of an entry.</summary>
     public static DirectoryEntry Read(ref FieldReader reader) => new(reader.Silo(), ActivationId.FromParsableString(reader.Text()), reader.Int64());
-}
-
-/// <summary>A change of a directory: <c>format | kind | fields</c>.</summary>
-internal abstract record DirectoryCommand
-{
-    private const byte RegisterKind = 1;
-    private const byte UnregisterKind = 2;
-    private const byte UnregisterSilosKind = 3;
-
-    /// <summary>Registers an entry if the grain has no entry, or has the previous one. The answer is the entry that is registered after the command.</summary>
-    /// <param name="Entry">The entry.</param>
-    /// <param name="Previous">The entry that may be replaced; null to replace none. With the default activation id, any activation on the silo matches.</param>
-    public sealed record Register(DirectoryEntry Entry, DirectoryEntry? Previous) : DirectoryCommand;
-
-    /// <summary>Removes the entry of a grain if the entry has this activation.</summary>
-    public sealed record Unregister(ActivationId Activation) : DirectoryCommand;
-
-    /// <summary>Removes the entries of all grains on these silos.</summary>
-    public sealed record UnregisterSilos(IReadOnlyList<SiloAddress> Silos) : DirectoryCommand;
-
-    /// <summary>Encodes the command.</summary>
-    public byte[] Encode()
-    {
-        var writer = FieldWriter.Record();
-        switch (this)
-        {
-            case Register register:
-                register.Entry.Write(writer.Byte(RegisterKind)).Byte(register.Previous is null ? (byte)0 : (byte)1);
-                register.Previous?.Write(writer);
-                register.Entry.WriteLease(writer);
-                break;
-            case Unregister unregister:
-                writer.Byte(UnregisterKind).Text(unregister.Activation.ToParsableString());
-                break;
-            case UnregisterSilos unregister:
-                writer.Byte(UnregisterSilosKind).Count(unregister.Silos.Count);
-                foreach (var silo in unregister.Silos)
-                    writer.Silo(silo);
-                break;
-        }
-
-        return writer.ToArray();
-    }
-
-    /// <summary>Decodes a command.</summary>
-    public static DirectoryCommand Decode(ref FieldReader reader)
-    {
-        switch (reader.Byte())
-        {
-            case RegisterKind:
-                var (entry, previous) = (DirectoryEntry.Read(ref reader), reader.Byte() == 0 ? null : DirectoryEntry.Read(ref reader));
-                return new Register(entry.ReadLease(ref reader), previous);
-            case UnregisterKind:
-                return new Unregister(ActivationId.FromParsableString(reader.Text()));
-            case UnregisterSilosKind:
-                var silos = new SiloAddress[reader.Count()];
-                for (var i = 0; i < silos.Length; i++)
-                    silos[i] = reader.Silo();
-                return new UnregisterSilos(silos);
-            case var kind:
-                throw new UnreadableStateException($"A directory command has the unknown kind {kind}.");
-        }
-    }
 }

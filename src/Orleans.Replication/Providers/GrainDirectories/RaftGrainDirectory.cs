@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using Orleans.GrainDirectory;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Raft;
@@ -25,6 +26,9 @@ internal sealed class RaftGrainDirectory(
     private static readonly TimeSpan RetryPause = TimeSpan.FromSeconds(1);
 
     private readonly TimeProvider _time = time ?? TimeProvider.System;
+
+    /// <summary>By the name of the group. Empty until the silo stops.</summary>
+    private readonly ConcurrentDictionary<string, JointRemovals> _removals = [];
 
     /// <inheritdoc/>
     public Task<GrainAddress?> Register(GrainAddress address) => Register(address, null, CancellationToken.None);
@@ -91,6 +95,8 @@ internal sealed class RaftGrainDirectory(
             return;
         if (leases is not null && !await leases.BeforeUnregisterAsync(address, cancellationToken).ConfigureAwait(false))
             return;
+        if (shutdown.IsStopping && await TryUnregisterJointlyAsync(address).WaitAsync(cancellationToken).ConfigureAwait(false))
+            return;
         await ChangeAsync(groupOf(address.GrainId), DirectoryStateTable.Entry(name, address.GrainId), new DirectoryCommand.Unregister(address.ActivationId), cancellationToken).ConfigureAwait(false);
     }
 
@@ -146,6 +152,17 @@ internal sealed class RaftGrainDirectory(
                 await Task.Delay(RetryPause, _time, cancellationToken).ConfigureAwait(false);
             }
         }
+    }
+
+    /// <summary>
+    /// A stopping silo deactivates all its grains within the host's time limit. A command for each entry would take the
+    /// time that the grains need for their saves.
+    /// </summary>
+    private Task<bool> TryUnregisterJointlyAsync(GrainAddress address)
+    {
+        var group = groupOf(address.GrainId);
+        var removals = _removals.GetOrAdd(group.Name, _ => new(group, DirectoryStateTable.Directory(name), ProposeAsync));
+        return removals.TryJoinAsync(EntryRemoval.Of(address.GrainId, address.ActivationId));
     }
 
     private bool HasEnded(DirectoryEntry entry) => leases is not null && leases.HasEnded(entry);

@@ -10,13 +10,17 @@ internal static class DirectoryLoad
     public static Task The_entries_of_a_lost_silo_are_removed_in_steps(Simulation sim) => LoseSiloAsync(sim, grains: 700);
 
     [Scenario]
+    public static Task Before_cluster_version_7_the_entries_are_removed_one_by_one(Simulation sim) =>
+        LoseSiloAsync(sim, grains: 300, version: 6);
+
+    [Scenario]
     public static Task Few_entries_that_do_not_fit_into_one_command_are_removed(Simulation sim) =>
         LoseSiloAsync(sim, grains: 240);
 
     [Scenario]
     public static async Task The_cleanup_continues_after_an_outage(Simulation sim)
     {
-        var silos = (await StartAsync(sim, ForAllGrains(sim))).Silos;
+        var silos = (await StartAsync(sim, ForAllGrains(sim, options => options.MaxCommandBytes = 8 << 10))).Silos;
         var lost = await FillAsync(silos[2], 600);
         silos[2].Machine.Kill();
         silos[1].Machine.Disk.FlushTime = Ms(100);
@@ -63,6 +67,29 @@ internal static class DirectoryLoad
     public static Task A_burst_and_a_stop_wait_for_slow_disks(Simulation sim) =>
         ActivateAndStopAsync(sim, grains: 200, flushTime: Ms(150));
 
+    /// <summary>One command for each entry would take longer than the host's time limit for a stop.</summary>
+    [Scenario]
+    public static async Task The_removals_of_a_stopping_silo_share_their_commands(Simulation sim)
+    {
+        var silos = (await StartAsync(sim, ForAllGrains(sim, options => options.MaxQueuedProposals = 16))).Silos;
+        var stopped = await FillAsync(silos[2], 600);
+        foreach (var silo in silos)
+            silo.Machine.Disk.FlushTime = Ms(200);
+        var began = sim.Now;
+        sim.Require(await silos[2].TryStopAsync(TimeSpan.Zero), "The stop has not ended in time.");
+        sim.Require(sim.Now - began < Seconds(20), $"The stop has taken {sim.Now - began}.");
+        sim.Require(await CountEntriesAsync(silos[0], stopped) == 0, "The stop has left entries.");
+    }
+
+    [Scenario]
+    public static async Task Removals_that_do_not_fit_into_one_command_run_alone(Simulation sim)
+    {
+        var silos = (await StartAsync(sim, ForAllGrains(sim, options => options.MaxCommandBytes = 8 << 10))).Silos;
+        var stopped = await FillAsync(silos[2], 200);
+        sim.Require(await silos[2].TryStopAsync(TimeSpan.Zero), "The stop has not ended in time.");
+        sim.Require(await CountEntriesAsync(silos[0], stopped) == 0, "The stop has left entries.");
+    }
+
     /// <summary>All grains save at their deactivation, and they are more than the queue holds.</summary>
     private static async Task ActivateAndStopAsync(Simulation sim, int grains, TimeSpan flushTime)
     {
@@ -76,10 +103,10 @@ internal static class DirectoryLoad
         await RequireNumbersAsync(silos[0], grains, 1);
     }
 
-    private static async Task LoseSiloAsync(Simulation sim, int grains)
+    private static async Task LoseSiloAsync(Simulation sim, int grains, int? version = null)
     {
         var settings = ForAllGrains(sim, options => options.MaxCommandBytes = 8 << 10) with { HasWorker = true };
-        var silos = (await StartAsync(sim, settings)).Silos;
+        var silos = (await StartAsync(sim, settings with { Version = version ?? settings.Version })).Silos;
         var survivor = await FillAsync(silos[0], 5);
         var lost = await AddressOfAsync(silos[2]);
         await CallAllAsync(silos[2], grains, grain => grain.Read());

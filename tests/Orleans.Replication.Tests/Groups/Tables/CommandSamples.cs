@@ -98,6 +98,9 @@ internal static class CommandSamples
             yield return LeaseTable.ToCommand(new(Silo, wish, 0, TimeSpan.FromSeconds(10), 0, wish == LeaseWish.Nothing ? [Silo] : []));
         yield return Change(key, new DirectoryCommand.Unregister(entry.Activation));
         yield return Change(DirectoryStateTable.Directory(Provider), new DirectoryCommand.UnregisterSilos([Silo]));
+        var many = new DirectoryCommand.UnregisterMany([EntryRemoval.Of(Grain, entry.Activation)]);
+        yield return Change(DirectoryStateTable.Directory(Provider), many);
+        yield return Change(DirectoryStateTable.Directory(Provider), new DirectoryCommand.UnregisterStep(Silo, default));
 
         static Command Change(byte[] key, DirectoryCommand change) => new(DirectoryStateTable.TableName, key, change.Encode());
     }

@@ -54,5 +54,39 @@ public sealed class DirectoryStateTableTests
         Assert.Equal(expected.Order(), listed.Order());
     });
 
+    [Fact]
+    public void A_joint_removal_does_what_its_single_ones_do() =>
+        Gen.Select(Change.Array[0, 30], Gen.Select(Gen.OneOf("g1", "g2", "g3"), Activation).Array[0, 5]).Sample((changes, named) =>
+        {
+            var single = After(changes);
+            List<EntryRemoval> removals = [];
+            foreach (var (key, activation) in named)
+            {
+                var grain = GrainId.Create("t", key);
+                single.Run(ToCommand(DirectoryStateTable.Entry(Name, grain), new DirectoryCommand.Unregister(activation)));
+                removals.Add(EntryRemoval.Of(grain, activation));
+            }
+
+            var joint = ToCommand(DirectoryStateTable.Directory(Name), new DirectoryCommand.UnregisterMany(removals));
+            Assert.Equal(single.Dump(), After([.. changes, joint]).Dump());
+        });
+
+    [Fact]
+    public void A_step_removes_what_the_command_for_a_whole_silo_does() =>
+        Gen.Select(Change.Array[0, 30], Silo).Sample((changes, silo) =>
+        {
+            var whole = ToCommand(DirectoryStateTable.Directory(Name), new DirectoryCommand.UnregisterSilos([silo]));
+            var step = ToCommand(DirectoryStateTable.Directory(Name), new DirectoryCommand.UnregisterStep(silo, default));
+            Assert.Equal(After([.. changes, whole]).Dump(), After([.. changes, step]).Dump());
+        });
+
+    private static TableModel After(Command[] changes)
+    {
+        var model = new TableModel(new DirectoryStateTable());
+        foreach (var change in changes)
+            model.Run(change);
+        return model;
+    }
+
     private static Command ToCommand(byte[] key, DirectoryCommand change) => new(DirectoryStateTable.TableName, key, change.Encode());
 }

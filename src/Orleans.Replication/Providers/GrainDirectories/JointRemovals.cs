@@ -1,0 +1,66 @@
+using Orleans.Replication.Groups;
+using Orleans.Replication.Raft;
+
+namespace Orleans.Replication.Providers.GrainDirectories;
+
+/// <summary>
+/// Removes many entries from one group with few commands. The removals that arrive during a command share
+/// the next one. Thread-safe.
+/// </summary>
+/// <param name="group">The group.</param>
+/// <param name="directory">The prefix of all keys of the directory.</param>
+/// <param name="propose">Proposes a command to the group.</param>
+internal sealed class JointRemovals(
+    IGroupClient group, byte[] directory, Func<IGroupClient, Command, CancellationToken, Task<CommandResult>> propose)
+{
+    private const int MaxEntries = 1024;
+
+    // The lock guards the fields below it.
+    private readonly Lock _lock = new();
+    private Task<bool> _last = Task.FromResult(true);
+
+    /// <summary>The entries of <see cref="_last"/>; null when that command is under way.</summary>
+    private List<EntryRemoval>? _open;
+
+    /// <summary>Adds an entry to the next command, and waits for that command.</summary>
+    /// <returns>False if the entry needs its own command: before cluster version 7, or if the joint one is too large.</returns>
+    public Task<bool> TryJoinAsync(EntryRemoval entry)
+    {
+        if (!group.TakesBatches)
+            return Task.FromResult(false);
+        lock (_lock)
+        {
+            if (_open is null || _open.Count == MaxEntries)
+            {
+                _open = [];
+                _last = SendAfterAsync(_last, _open);
+            }
+
+            _open.Add(entry);
+            return _last;
+        }
+    }
+
+    private async Task<bool> SendAfterAsync(Task earlier, List<EntryRemoval> entries)
+    {
+        // The callers of the earlier command receive its error.
+        await earlier.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ForceYielding);
+        lock (_lock)
+        {
+            if (_open == entries)
+                _open = null;
+        }
+
+        var payload = new DirectoryCommand.UnregisterMany(entries).Encode();
+        var command = new Command(DirectoryStateTable.TableName, directory, payload);
+        try
+        {
+            await propose(group, command, CancellationToken.None).ConfigureAwait(false);
+            return true;
+        }
+        catch (Exception error) when (error is ArgumentException or OperationRejectedException)
+        {
+            return false;
+        }
+    }
+}
