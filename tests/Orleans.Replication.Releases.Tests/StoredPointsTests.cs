@@ -3,19 +3,22 @@ using System.IO.Compression;
 using System.Text.Json.Nodes;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Backups;
+using Orleans.Replication.Releases.Tests.Data;
 using Orleans.Replication.Releases.Tests.Kinds;
 
 namespace Orleans.Replication.Releases.Tests;
 
 /// <summary>
-/// Merges a stored chain of format 6: a backup and its points, between which each kind of data got the digits 1, 2 and 3. The log
+/// Merges a stored chain of each format: a backup and its points, between which each kind of data got the digits 1, 2 and 3. The log
 /// entries in a point are an archive format, so every later release must still replay them.
 /// </summary>
 public sealed class StoredPointsTests : IDisposable
 {
     private const string Key = "points";
 
-    private static readonly string Archive = Path.Combine(AppContext.BaseDirectory, "Stored", "points-6.tar.gz");
+    /// <summary>From format 7 on, a chain also has a batched state, with this number of operations for each digit.</summary>
+    private const int BatchedCalls = 20;
+    private const int NewestFormat = 7;
 
     private readonly string _root = Directory.CreateTempSubdirectory("orleans-replication-").FullName;
 
@@ -36,11 +39,13 @@ public sealed class StoredPointsTests : IDisposable
 
     public void Dispose() => Directory.Delete(_root, recursive: true);
 
-    [Fact]
+    [Theory]
+    [InlineData(6, 0)]
+    [InlineData(7, 3 * BatchedCalls)]
     [Trait("Takes", "long")]
-    public async Task New_silos_restore_the_newest_point_with_every_kind_of_data()
+    public async Task New_silos_restore_the_newest_point_with_every_kind_of_data(int format, int batchedCalls)
     {
-        await UnpackAsync();
+        await UnpackAsync(format);
         await Tool.SucceedAsync("points", Folder);
         await Tool.SucceedAsync("verify", Folder);
         await Tool.SucceedAsync("merge", Folder, Merged);
@@ -50,6 +55,7 @@ public sealed class StoredPointsTests : IDisposable
 
         foreach (var sample in KindSample.All)
             Assert.Equal("123", await sample.ReadAsync(silo, Key));
+        Assert.Equal(batchedCalls, await TallyIn(silo).ReadAsync(tally => tally.Calls));
     }
 
     [Fact]
@@ -190,12 +196,15 @@ public sealed class StoredPointsTests : IDisposable
             {
                 foreach (var sample in KindSample.All)
                     await sample.AddAsync(silo, Key, $"{digit}");
+                var state = TallyIn(silo);
+                var calls = Enumerable.Range(0, BatchedCalls).Select(_ => state.ApplyAsync(tally => tally.Add()).AsTask());
+                Assert.Contains(true, await Task.WhenAll(calls));
                 for (var now = DateTimeOffset.UtcNow; !await HasPointAfterAsync(now);)
                     await Task.Delay(50);
             }
         }
 
-        await using var packed = new GZipStream(File.Create(Archive), CompressionLevel.SmallestSize);
+        await using var packed = new GZipStream(File.Create(ArchiveOf(NewestFormat)), CompressionLevel.SmallestSize);
         await TarFile.CreateFromDirectoryAsync(Folder, packed, includeBaseDirectory: false);
         Assert.Empty((await PointFolder.ReadAsync(Folder, default)).Damaged);
 
@@ -204,10 +213,34 @@ public sealed class StoredPointsTests : IDisposable
             && (await PointFolder.ReadAsync(Folder, default)).Files[^1].Time > time;
     }
 
-    private async Task<IReadOnlyList<PointFile>> UnpackAsync()
+    private static string ArchiveOf(int format) => Path.Combine(AppContext.BaseDirectory, "Stored", $"points-{format}.tar.gz");
+
+    private static IReplicatedState<BatchedTally> TallyIn(DataSilo silo) =>
+        silo.Get<IReplicationGroup>().GetState(new StateReference<BatchedTally>(GrainId.Create("tally", Key), "calls"));
+
+    private async Task<IReadOnlyList<PointFile>> UnpackAsync(int format = 6)
     {
-        await using (var packed = new GZipStream(File.OpenRead(Archive), CompressionMode.Decompress))
+        await using (var packed = new GZipStream(File.OpenRead(ArchiveOf(format)), CompressionMode.Decompress))
             await TarFile.ExtractToDirectoryAsync(packed, Directory.CreateDirectory(Folder).FullName, overwriteFiles: false);
         return (await PointFolder.ReadAsync(Folder, default)).Files;
+    }
+}
+
+[GenerateSerializer, Alias("BatchedTally"), BatchedOperations]
+public sealed class BatchedTally
+{
+    [NonSerialized]
+    private int _callsOnThisObject;
+
+    [Id(0)]
+    public int Calls { get; set; }
+
+    /// <returns>True if the operation follows another one in its batch.</returns>
+    [Operation]
+    public bool Add()
+    {
+        Calls++;
+        _callsOnThisObject++;
+        return _callsOnThisObject > 1;
     }
 }
