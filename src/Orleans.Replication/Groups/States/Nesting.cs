@@ -3,6 +3,7 @@ using System.Runtime.CompilerServices;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Serialization;
 using Orleans.Serialization.Buffers;
+using Orleans.Serialization.Session;
 using Orleans.Serialization.WireProtocol;
 using Orleans.Storage;
 
@@ -31,13 +32,19 @@ internal static class Nesting
     /// <param name="destination">Receives the bytes.</param>
     /// <param name="kind">The first words of an error message, such as "The value of".</param>
     /// <param name="state">The key of the state that the object belongs to (<see cref="StateKey"/>).</param>
+    /// <param name="session">An unused session; null for one of Orleans' pool.</param>
     /// <exception cref="ArgumentException">The object is nested too deeply.</exception>
-    public static WireSize Serialize<T>(Serializer<T> serializer, T value, FieldWriter destination, string kind, ReadOnlySpan<byte> state)
+    public static WireSize Serialize<T>(
+        Serializer<T> serializer, T value, FieldWriter destination, string kind, ReadOnlySpan<byte> state,
+        SerializerSession? session = null)
     {
         var start = destination.WrittenMemory.Length;
         try
         {
-            serializer.Serialize(value, new StackGuard(destination));
+            if (session is null)
+                serializer.Serialize(value, new StackGuard(destination));
+            else
+                serializer.Serialize(value, new StackGuard(destination), session);
         }
         catch (InsufficientExecutionStackException)
         {

@@ -1,5 +1,6 @@
 using System.Buffers;
 using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Internals;
 using Orleans.Replication.Tables;
 using Orleans.Serialization;
 using Orleans.Serialization.Serializers;
@@ -38,12 +39,17 @@ internal sealed class StateSerializer<TState>(
 
     /// <summary>Decodes a new record. For example, two keys of a dictionary may have become equal in it.</summary>
     /// <exception cref="ArgumentException">It cannot be read, so it must not be stored.</exception>
-    public void RequireReadable(ReadOnlyMemory<byte> record, ReadOnlySpan<byte> key)
+    public void RequireReadable(ReadOnlyMemory<byte> record, ReadOnlySpan<byte> key, ReferenceTables? tables = null)
     {
+        if (IsAlwaysReadable)
+            return;
+        using var loan = tables?.Lend();
         try
         {
-            if (!IsAlwaysReadable)
+            if (loan is null)
                 serializer.Deserialize(record[1..]);
+            else
+                serializer.Deserialize(record[1..], loan.Session);
         }
         catch (Exception error) when (error is not OutOfMemoryException)
         {
@@ -52,10 +58,11 @@ internal sealed class StateSerializer<TState>(
     }
 
     /// <summary>Like <see cref="Serialize"/>, for a record that may not be stored. If it is, call <see cref="RequireReadable"/>.</summary>
-    public void SerializeUnchecked(TState state, FieldWriter destination, ReadOnlySpan<byte> key)
+    public void SerializeUnchecked(TState state, FieldWriter destination, ReadOnlySpan<byte> key, ReferenceTables? tables = null)
     {
+        using var loan = tables?.Lend();
         destination.Byte(FieldWriter.Format);
-        var (_, length, namesTypes) = Nesting.Serialize(serializer, state, destination, "The value of", key);
+        var (_, length, namesTypes) = Nesting.Serialize(serializer, state, destination, "The value of", key, loan?.Session);
         destination.Rest(_members.SuffixOf(typeof(TState), destination.WrittenMemory.Span[^length..], namesTypes, key));
     }
 

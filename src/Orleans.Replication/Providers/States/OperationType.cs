@@ -2,6 +2,7 @@ using System.Buffers;
 using System.Reflection;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Internals;
 using Orleans.Replication.Methods;
 using Orleans.Replication.Providers.States.Builds;
 using Orleans.Replication.Providers.States.Checks;
@@ -46,13 +47,19 @@ internal abstract class OperationType
 }
 
 /// <inheritdoc/>
+/// <param name="parts">Null outside a silo. Only the speed depends on it.</param>
 internal sealed class OperationType<TState, TResult>(
-    StateSerializer<TState> states, Serializer<TResult> results, SerializerSessionPool sessions) : OperationType
+    StateSerializer<TState> states, Serializer<TResult> results, SerializerSessionPool sessions, InternalParts? parts = null)
+    : OperationType
 {
+    /// <summary>A smaller record has too few objects to gain from <see cref="_tables"/>.</summary>
+    private const int LargeBytes = 4 << 10;
+
     [ThreadStatic]
     private static FieldWriter? _scratch;
 
     private readonly AddedMembers _added = new(sessions);
+    private readonly ReferenceTables? _tables = parts is null ? null : new(sessions, parts);
     private bool? _allowsNull;
 
     public override OperationTypes Types { get; } = new(typeof(TState), typeof(TResult));
@@ -88,7 +95,9 @@ internal sealed class OperationType<TState, TResult>(
     public override ReadOnlyMemory<byte> Encode(
         in OpenState state, ReadOnlySpan<byte> key, in ReadOnlySequence<byte> before, LossCheck? losses)
     {
-        var record = Write((TState)state.Value!, key);
+        // The tables use private fields of Orleans, so only states that have opted in depend on them.
+        var tables = IsBatched && before.Length >= LargeBytes ? _tables : null;
+        var record = Write((TState)state.Value!, key, tables);
 
         // The state may have changed even if the object is the same: an operation may change the object that it receives, and return it.
         // A record of an earlier release lacks the types of the members at its end.
@@ -104,7 +113,7 @@ internal sealed class OperationType<TState, TResult>(
         }
 
         if (!isSame)
-            states.RequireReadable(record, key);
+            states.RequireReadable(record, key, tables);
         return isSame ? default : record;
     }
 
@@ -129,11 +138,11 @@ internal sealed class OperationType<TState, TResult>(
         }
     }
 
-    private ReadOnlyMemory<byte> Write(TState state, ReadOnlySpan<byte> key)
+    private ReadOnlyMemory<byte> Write(TState state, ReadOnlySpan<byte> key, ReferenceTables? tables = null)
     {
         var scratch = _scratch ??= new();
         scratch.Clear();
-        states.SerializeUnchecked(state, scratch, key);
+        states.SerializeUnchecked(state, scratch, key, tables);
         return scratch.WrittenMemory;
     }
 }
