@@ -1,4 +1,4 @@
-/// <summary>The recipe for unique values in indexes.md.</summary>
+/// <summary>The recipe of unique-values.md.</summary>
 internal sealed class IndexChecks : Checks
 {
     public async Task An_address_has_one_owner_until_that_changes_or_releases_it()
