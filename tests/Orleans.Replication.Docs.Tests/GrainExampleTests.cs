@@ -42,7 +42,7 @@ public sealed partial class GrainExampleTests
     {
         // The silo of the README itself needs three machines.
         using var silo = new ExampleProcess(
-            new("src/Orleans.Replication/README.md", "UseOrleans") { Types = ["README.md"], Checks = "ReadmeChecks" });
+            new("src/Orleans.Replication/README.md", "UseOrleans") { Types = [GettingStarted, "README.md"], Checks = "ReadmeChecks" });
 
         await silo.RunChecksAsync();
     }
