@@ -21,8 +21,11 @@ public sealed class StorageExampleTests
     [Fact]
     public async Task A_unique_value_is_claimed_changed_and_released()
     {
-        using var silo = new ExampleProcess(
-            new("docs/build/storage.md", "AddRaftStreams") { Types = ["docs/build/unique-values.md"], Checks = "IndexChecks" });
+        using var silo = new ExampleProcess(new("docs/build/storage.md", "AddRaftStreams")
+        {
+            Types = ["docs/build/indexes.md", "docs/build/unique-values.md"],
+            Checks = "IndexChecks",
+        });
 
         await silo.RunChecksAsync();
     }
