@@ -189,7 +189,7 @@ internal sealed class EntryImport(ImportRequest request, EntryReader reader, Ent
         foreach (var entry in entries.OrderBy(entry => entry.Place.Layout.Table, StringComparer.Ordinal))
         {
             var record = new LoadedRecord(entry.Place.Head, entry.Head, 0, ExpectedOf(entry));
-            await load.AddAsync(entry.Place.Layout.Table, record, 0, cancellationToken).ConfigureAwait(false);
+            await load.AddAsync(entry.Place.Layout.Table, record, cancellationToken).ConfigureAwait(false);
         }
 
         await load.FlushAsync(cancellationToken).ConfigureAwait(false);

@@ -141,7 +141,7 @@ internal sealed class EntryWriter(EntryReader reader, DataRoutes routes, int max
                 : (head, null);
             var record = new LoadedRecord(place.Head, merged, 0, former.Version);
             var load = new BulkLoad(routes.ClientOf(place.Group), maxCommandBytes, time) { Guard = guard };
-            if (!await TryAsync(load, one => one.AddAsync(place.Layout.Table, record, 0, cancellationToken), cancellationToken)
+            if (!await TryAsync(load, one => one.AddAsync(place.Layout.Table, record, cancellationToken), cancellationToken)
                 .ConfigureAwait(false))
                 continue;
             if (former.Version == 0 && !merged.Equals(head))
@@ -302,13 +302,13 @@ internal sealed class EntryWriter(EntryReader reader, DataRoutes routes, int max
             async load =>
             {
                 await foreach (var part in parts.WithCancellation(cancellationToken).ConfigureAwait(false))
-                    await load.AddAsync(place.Layout.Table, part, 0, cancellationToken).ConfigureAwait(false);
+                    await load.AddAsync(place.Layout.Table, part, cancellationToken).ConfigureAwait(false);
             },
             cancellationToken);
 
     private Task<bool> TryWriteAsync(
         EntryPlace place, IReadOnlyList<LoadedRecord> records, CancellationToken cancellationToken) =>
-        TryAsync(CreateLoad(place.Group), load => load.AddAsync(place.Layout.Table, records, 0, cancellationToken), cancellationToken);
+        TryAsync(CreateLoad(place.Group), load => load.AddAsync(place.Layout.Table, records, cancellationToken), cancellationToken);
 
     private static async Task<bool> TryAsync(BulkLoad load, Func<BulkLoad, ValueTask> add, CancellationToken cancellationToken)
     {

@@ -53,7 +53,7 @@ internal sealed class StagedCopy(IGroupClient group, Replacement copy, int maxCo
         {
             foreach (var part in parts)
             {
-                await load.AddAsync(ReplacementTable.TableName, part with { Key = (byte[])[.. prefix, .. part.Key.Span] }, 0, cancellationToken)
+                await load.AddAsync(ReplacementTable.TableName, part with { Key = (byte[])[.. prefix, .. part.Key.Span] }, cancellationToken)
                     .ConfigureAwait(false);
             }
 

@@ -121,7 +121,7 @@ internal sealed class ChurnSilo(IServiceProvider services)
             foreach (var (key, record) in rows)
             {
                 bytes += key.Length + record.Value.Length;
-                await load.AddAsync(table, LoadedRecord.Delete(key), 0, cancellationToken);
+                await load.AddAsync(table, LoadedRecord.Delete(key), cancellationToken);
             }
         }
 

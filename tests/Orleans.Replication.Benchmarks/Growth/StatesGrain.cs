@@ -76,7 +76,7 @@ internal sealed class StatesGrain(IGrainStorage storage, IReplicationHost host) 
             Random.Shared.NextBytes(state.Value);
             Base64.EncodeToUtf8(state.Value, record.AsSpan(place), out _, out _);
             var loaded = new LoadedRecord(GrainStorageTable.Key(Provider, IdOf(key), StateName), record, Version: 1);
-            await load.AddAsync(GrainStorageTable.TableName, loaded, key, default);
+            await load.AddAsync(GrainStorageTable.TableName, loaded, default);
         }
 
         await load.FlushAsync(default);

@@ -135,7 +135,7 @@ internal sealed class ProfilesGrain(
             Encoding.ASCII.GetBytes(profile.Email, record.AsSpan(email));
             Encoding.ASCII.GetBytes(profile.Notes, record.AsSpan(notes));
             var loaded = new LoadedRecord(GrainStorageTable.Key(Provider, IdOf(type, key), "state"), record, Version: 1);
-            await load.AddAsync(GrainStorageTable.TableName, loaded, key, default);
+            await load.AddAsync(GrainStorageTable.TableName, loaded, default);
         }
 
         await load.FlushAsync(default);

@@ -33,12 +33,12 @@ public sealed class BulkLoadTests(GroupOfThree group) : IClassFixture<GroupOfThr
     {
         var source = (await Reader.ScanAsync(Scan, Cancelled).SingleAsync(Cancelled)).Counter + 1_000_000;
         var load = Begin();
-        await load.AddAsync(Table, new LoadedRecord(Key(0), Value(3), source), 1, Cancelled);
+        await load.AddAsync(Table, new LoadedRecord(Key(0), Value(3), source), Cancelled);
         await Assert.ThrowsAsync<OperationRejectedException>(async () => await load.FlushAsync(Cancelled));
 
         load = Begin();
         await load.RaiseAsync(source, default, Cancelled);
-        await load.AddAsync(Table, [new(Key(0), Value(3), source), new(Key(1), Value(3))], 1, Cancelled);
+        await load.AddAsync(Table, [new(Key(0), Value(3), source), new(Key(1), Value(3))], Cancelled);
         await load.FlushAsync(Cancelled);
         var written = await Writer.ProposeAsync(new(Table, Key(0), Value(4), ExpectedVersion: source), Cancelled);
 
@@ -64,9 +64,9 @@ public sealed class BulkLoadTests(GroupOfThree group) : IClassFixture<GroupOfThr
     {
         var load = Begin();
         for (var i = 0; i < 200; i++)
-            await load.AddAsync(Table, new LoadedRecord(Key(i), Value(10_000)), i + 1, Cancelled);
+            await load.AddAsync(Table, new LoadedRecord(Key(i), Value(10_000)), Cancelled);
         await load.FlushAsync(Cancelled);
-        Assert.Equal((200, 200), (load.Stored, load.Changed));
+        Assert.Equal(200, load.Changed);
 
         List<RecordPage> pages = [];
         await foreach (var page in Reader.ScanAsync(Scan, Cancelled))
@@ -87,14 +87,14 @@ public sealed class BulkLoadTests(GroupOfThree group) : IClassFixture<GroupOfThr
         await Writer.ProposeAsync(new(Table, Key(1), Value(1)), Cancelled);
         LoadedRecord[] records = [new(Key(0), Value(5), ExpectedVersion: 0), new(Key(1), Value(5), ExpectedVersion: 0)];
         var strict = Begin();
-        await strict.AddAsync(Table, records, 1, Cancelled);
+        await strict.AddAsync(Table, records, Cancelled);
         var rejected = await Assert.ThrowsAsync<LoadRejectedException>(async () => await strict.FlushAsync(Cancelled));
         Assert.Equal(Key(1), Assert.Single(rejected.Conflicts).Key.ToArray());
-        Assert.Equal((0, 1), (strict.Stored, (await ReadAsync(Scan)).Count));
+        Assert.Equal((0, 1), (strict.Changed, (await ReadAsync(Scan)).Count));
 
         List<LoadedRecord> skipped = [];
         var lenient = new BulkLoad(Writer, 1 << 20, TimeProvider.System) { Flags = LoadFlags.SkipConflicts, Skipped = skipped.Add };
-        await lenient.AddAsync(Table, records, 1, Cancelled);
+        await lenient.AddAsync(Table, records, Cancelled);
         await lenient.FlushAsync(Cancelled);
 
         Assert.Equal(Key(1), Assert.Single(skipped).Key.ToArray());
@@ -124,7 +124,7 @@ public sealed class BulkLoadTests(GroupOfThree group) : IClassFixture<GroupOfThr
         var value = Value(300_000);
         var load = new BulkLoad(Writer, 64 << 10, TimeProvider.System);
         await load.RaiseAsync(10, default, Cancelled);
-        await load.AddAsync(Table, new LoadedRecord(Key(0), value, Version: 7), 1, Cancelled);
+        await load.AddAsync(Table, new LoadedRecord(Key(0), value, Version: 7), Cancelled);
 
         var record = Assert.Single(await ReadAsync(Scan));
         Assert.Equal(7, record.Version);

@@ -158,7 +158,7 @@ internal sealed partial class MoveCoordinator(
             await foreach (var page in group.ScanAsync(table.ScanKeys(after: null, maxRecords: 0), cancellationToken).ConfigureAwait(false))
             {
                 foreach (var record in page.Records)
-                    await load.AddAsync(table.Name, LoadedRecord.Delete(record.Key), 0, cancellationToken).ConfigureAwait(false);
+                    await load.AddAsync(table.Name, LoadedRecord.Delete(record.Key), cancellationToken).ConfigureAwait(false);
                 await load.FlushAsync(cancellationToken).ConfigureAwait(false);
                 Interlocked.Add(ref _deleted, page.Records.Count);
             }

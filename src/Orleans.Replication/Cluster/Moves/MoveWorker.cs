@@ -197,7 +197,7 @@ internal sealed class MoveWorker(MoveLayout layout, int source, RaftGroup replic
             foreach (var key in _unsent.Where(table.Contains).Select(key => key.AsMemory(table.Prefix.Length)))
             {
                 var record = reader.TryGet(key.Span, out var stored) ? new(key, stored.Value, stored.Version) : LoadedRecord.Delete(key);
-                await loads[table.ShardOf(key.Span, loads.Length)].AddAsync(table.Name, record, 0, cancellationToken).ConfigureAwait(false);
+                await loads[table.ShardOf(key.Span, loads.Length)].AddAsync(table.Name, record, cancellationToken).ConfigureAwait(false);
                 if ((bytes += record.Bytes) - flushedAt < MaxUnsentBytes)
                     continue;
                 await FlushAsync().ConfigureAwait(false);

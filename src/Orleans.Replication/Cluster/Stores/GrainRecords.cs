@@ -79,7 +79,7 @@ internal sealed class GrainRecords(IServiceProvider services, DataRoute route, s
                     Patience = TimeSpan.Zero,
                 };
                 foreach (var unit in own)
-                    await load.AddAsync(table, unit.Records, 0, stop).ConfigureAwait(false);
+                    await load.AddAsync(table, unit.Records, stop).ConfigureAwait(false);
                 await load.FlushAsync(stop).ConfigureAwait(false);
             },
             cancellationToken);

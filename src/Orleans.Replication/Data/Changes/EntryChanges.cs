@@ -42,7 +42,7 @@ internal sealed record Deletion(EntryId Entry, EntryPlace Place, long Version, b
             var record = one.LeavesTombstone
                 ? new(head, layout.Tombstone, 0, one.Version)
                 : LoadedRecord.Delete(head, one.Version);
-            await load.AddAsync(layout.Table, record, 0, cancellationToken).ConfigureAwait(false);
+            await load.AddAsync(layout.Table, record, cancellationToken).ConfigureAwait(false);
         }
 
         await load.FlushAsync(cancellationToken).ConfigureAwait(false);
