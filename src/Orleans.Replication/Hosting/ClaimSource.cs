@@ -8,6 +8,7 @@ using Orleans.Replication.Cluster.Stores;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Hosting.Health;
+using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Providers.Reminders.Moves;
 using Orleans.Replication.Providers.Streams;
 using Orleans.Replication.ProviderSupport;
@@ -19,7 +20,7 @@ namespace Orleans.Replication.Hosting;
 /// Collects the names in this silo's settings and attributes, and publishes them in its grain manifest. Orleans exchanges the
 /// manifests of all active silos, so no claim has to be stored or to expire.
 /// </summary>
-internal sealed class ClaimSource(IServiceProvider services) : IClaimSource, IGrainPropertiesProvider
+internal sealed class ClaimSource(IServiceProvider services) : SiloProperties, IClaimSource
 {
     private const string Property = "replication-claims";
     private const char Separator = '\n';
@@ -69,10 +70,8 @@ internal sealed class ClaimSource(IServiceProvider services) : IClaimSource, IGr
     }
 
     /// <remarks>Reads no options of providers: their serializers need the manifest that is being built.</remarks>
-    public void Populate(Type grainClass, GrainType grainType, Dictionary<string, string> properties)
+    protected override void Publish(Dictionary<string, string> properties)
     {
-        if (!grainClass.IsAssignableTo(typeof(IManagementGrain)))
-            return;
         var keys = Groups.Where(_ => HasReplicas).Concat(Grains).SelectMany(CatalogRules.KeysOf).Concat(Providers.Select(provider => provider.Name));
         properties[Property] = string.Join(Separator, keys.Order(StringComparer.Ordinal));
     }
@@ -87,8 +86,7 @@ internal sealed class ClaimSource(IServiceProvider services) : IClaimSource, IGr
         if (manifest == _all.Manifest && silos.SequenceEqual(_all.Silos))
             return _all.Keys;
         var keys = !silos.All(manifest.Silos.ContainsKey) ? null : silos
-            .SelectMany(silo => manifest.Silos[silo].Grains.Values)
-            .SelectMany(grain => grain.Properties.GetValueOrDefault(Property)?.Split(Separator) ?? []).ToHashSet(StringComparer.Ordinal);
+            .SelectMany(silo => Find(manifest.Silos[silo], Property)?.Split(Separator) ?? []).ToHashSet(StringComparer.Ordinal);
         _all = (manifest, silos, keys);
         return keys;
     }

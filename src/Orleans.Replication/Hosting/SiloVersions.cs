@@ -3,6 +3,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Metadata;
+using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Model;
 using Orleans.Runtime;
@@ -13,7 +14,7 @@ namespace Orleans.Replication.Hosting;
 /// Publishes the newest cluster version that this silo speaks in its grain manifest, and reads those of the other silos.
 /// Orleans exchanges the manifests with every clustering provider, so this also finds silos without a replica.
 /// </summary>
-internal sealed class SiloVersions(IOptions<RaftReplicationOptions> options) : IGrainPropertiesProvider
+internal sealed class SiloVersions(IOptions<RaftReplicationOptions> options) : SiloProperties
 {
     private const string Property = "replication-speaks";
 
@@ -30,16 +31,11 @@ internal sealed class SiloVersions(IOptions<RaftReplicationOptions> options) : I
             new VersionReport($"silo {silo}", manifests.TryGetValue(silo, out var manifest) ? VersionIn(manifest) : null));
     }
 
-    /// <inheritdoc/>
-    /// <remarks>A manifest has properties only for grain classes. Every silo has the management grain.</remarks>
-    public void Populate(Type grainClass, GrainType grainType, Dictionary<string, string> properties)
-    {
-        if (grainClass.IsAssignableTo(typeof(IManagementGrain)))
-            properties[Property] = options.Value.NewestVersion.ToString(CultureInfo.InvariantCulture);
-    }
+    protected override void Publish(Dictionary<string, string> properties) =>
+        properties[Property] = options.Value.NewestVersion.ToString(CultureInfo.InvariantCulture);
 
     private static int VersionIn(GrainManifest manifest) =>
-        manifest.Grains.Values.Select(grain => grain.Properties.GetValueOrDefault(Property)).FirstOrDefault(value => value is not null) is { } text
+        Find(manifest, Property) is { } text
             ? int.Parse(text, CultureInfo.InvariantCulture)
             : ClusterVersions.Unstated;
 }

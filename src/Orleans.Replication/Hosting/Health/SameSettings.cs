@@ -17,7 +17,7 @@ namespace Orleans.Replication.Hosting.Health;
 /// </summary>
 internal sealed partial class SameSettings(
     IServiceProvider services, [SiloClock] TimeProvider time, ILogger<RaftReplicationOptions> logger)
-    : IGrainPropertiesProvider, ILifecycleParticipant<ISiloLifecycle>
+    : SiloProperties, ILifecycleParticipant<ISiloLifecycle>
 {
     /// <summary>How long a rollout may take before its differences are reported.</summary>
     public static readonly TimeSpan Patience = TimeSpan.FromMinutes(15);
@@ -40,12 +40,8 @@ internal sealed partial class SameSettings(
         services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(provider => provider.GetRequiredService<SameSettings>());
     }
 
-    /// <inheritdoc/>
-    /// <remarks>A manifest has properties only for grain classes. Every silo has the management grain.</remarks>
-    public void Populate(Type grainClass, GrainType grainType, Dictionary<string, string> properties)
+    protected override void Publish(Dictionary<string, string> properties)
     {
-        if (!grainClass.IsAssignableTo(typeof(IManagementGrain)))
-            return;
         foreach (var (name, value) in ReadOwn())
             properties[Prefix + name] = Convert.ToString(value, CultureInfo.InvariantCulture)!;
     }

@@ -1,6 +1,7 @@
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.GrainDirectory;
 using Orleans.Metadata;
+using Orleans.Replication.Lifecycle;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Providers.GrainDirectories;
@@ -10,7 +11,7 @@ namespace Orleans.Replication.Providers.GrainDirectories;
 /// because a directory may need the manifest to be created.
 /// </summary>
 internal sealed class DefaultDirectoryReport(IEnumerable<DefaultDirectoryReport.Registration> registrations)
-    : IGrainPropertiesProvider
+    : SiloProperties
 {
     public const string Raft = "raft";
     public const string Other = "other";
@@ -25,17 +26,10 @@ internal sealed class DefaultDirectoryReport(IEnumerable<DefaultDirectoryReport.
     }
 
     /// <summary>Returns <see cref="Raft"/> or <see cref="Other"/>; null if the silo reports nothing.</summary>
-    public static string? Read(GrainManifest manifest) => manifest.Grains.Values
-        .Where(grain => grain.Properties.ContainsKey(Property))
-        .Select(grain => grain.Properties[Property])
-        .FirstOrDefault();
+    public static string? Read(GrainManifest manifest) => Find(manifest, Property);
 
-    /// <summary>A manifest has properties only for grain classes. Every silo has the management grain.</summary>
-    public void Populate(Type grainClass, GrainType grainType, Dictionary<string, string> properties)
+    protected override void Publish(Dictionary<string, string> properties)
     {
-        if (!grainClass.IsAssignableTo(typeof(IManagementGrain)))
-            return;
-
         // A later registration may replace the Raft directory, or only wrap it. Such a silo reports nothing.
         var last = registrations.LastOrDefault();
         if (last is null)

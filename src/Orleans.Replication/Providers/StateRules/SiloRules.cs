@@ -2,6 +2,7 @@ using System.Text.Json;
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Metadata;
 using Orleans.Replication.Data;
+using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Raft;
 using Orleans.Runtime;
 
@@ -14,13 +15,10 @@ internal sealed record PublishedRules(string[] Indexes, Dictionary<string, TimeS
 {
     public const string Property = "replication-state-rules";
 
-    /// <remarks>A manifest has properties only for grain classes. Every silo has the management grain.</remarks>
-    public sealed class Publisher(DeclaredRules own) : IGrainPropertiesProvider
+    public sealed class Publisher(DeclaredRules own) : SiloProperties
     {
-        public void Populate(Type grainClass, GrainType grainType, Dictionary<string, string> properties)
+        protected override void Publish(Dictionary<string, string> properties)
         {
-            if (!grainClass.IsAssignableTo(typeof(IManagementGrain)))
-                return;
             properties[Property] = JsonSerializer.Serialize(new PublishedRules(
                 [.. own.Indexes.Select(index => index.Id)], own.Expiries.ToDictionary(rule => rule.Id, rule => rule.Period)));
         }
@@ -39,11 +37,11 @@ internal sealed record WorkerPeriod(string GrainType, string StateName, TimeSpan
     public bool IsFor(StateSource source) => StateName == source.StateName && GrainType == source.GrainType.ToString();
 
     /// <remarks>It checks nothing, because such a silo must start with any rule.</remarks>
-    public sealed class Publisher(IEnumerable<ExpiryRequest> rules, GrainTypeResolver types) : IGrainPropertiesProvider
+    public sealed class Publisher(IEnumerable<ExpiryRequest> rules, GrainTypeResolver types) : SiloProperties
     {
-        public void Populate(Type grainClass, GrainType grainType, Dictionary<string, string> properties)
+        protected override void Publish(Dictionary<string, string> properties)
         {
-            if (!grainClass.IsAssignableTo(typeof(IManagementGrain)) || !rules.Any())
+            if (!rules.Any())
                 return;
             properties[Property] = JsonSerializer.Serialize(
                 rules.Select(rule => new WorkerPeriod($"{types.GetGrainType(rule.GrainClass)}", rule.StateName, rule.Period)));
@@ -87,12 +85,9 @@ internal sealed class SiloRules(MemberRules members, IServiceProvider services)
     /// <summary>Returns the rules of the active silos without a replica.</summary>
     public IEnumerable<WorkerPeriod> ReadWorkers() =>
         (services.GetService<IClusterManifestProvider>()?.Current.Silos.Values ?? [])
-        .Select(manifest => PropertyOf(manifest, WorkerPeriod.Property)).OfType<string>().Distinct().Order(StringComparer.Ordinal)
+        .Select(manifest => SiloProperties.Find(manifest, WorkerPeriod.Property)).OfType<string>()
+        .Distinct().Order(StringComparer.Ordinal)
         .SelectMany(json => JsonSerializer.Deserialize<WorkerPeriod[]>(json)!);
-
-    private static string? PropertyOf(GrainManifest? manifest, string name) =>
-        manifest?.Grains.Values.Select(grain => grain.Properties.GetValueOrDefault(name))
-            .FirstOrDefault(value => value is not null);
 
     private string? FindObstacle(RaftGroup group, Func<PublishedRules, bool> declares)
     {
@@ -113,7 +108,7 @@ internal sealed class SiloRules(MemberRules members, IServiceProvider services)
         from silo in Oracle.GetApproximateSiloStatuses(onlyActive: true).Keys.Union([Oracle.SiloAddress]).Order()
         let manifest = silo.Equals(Oracle.SiloAddress)
             ? Manifests.LocalGrainManifest : Manifests.Current.Silos.GetValueOrDefault(silo)
-        let json = PropertyOf(manifest, PublishedRules.Property)
+        let json = SiloProperties.Find(manifest, PublishedRules.Property)
         where manifest is null || json is not null
         select (silo, json is null ? null : JsonSerializer.Deserialize<PublishedRules>(json));
 }
