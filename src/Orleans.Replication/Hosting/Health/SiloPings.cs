@@ -30,15 +30,17 @@ internal sealed class SiloPings(
     {
         if (silos.CurrentStatus != SiloStatus.Active)
             return null;
-        var pings = silos.GetApproximateSiloStatuses(onlyActive: true).Keys
-            .Where(silo => !silo.Equals(silos.SiloAddress) && Answers.MayBeMadeBy(silo, manifests)).Order()
-            .Select(silo => (Silo: silo, Answer: GetGrainService(silo).Ping())).ToList();
-        var all = Task.WhenAll(pings.Select(ping => ping.Answer));
-        all.Ignore();
-        await all.WaitAsync(Patience, time, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        cancellationToken.ThrowIfCancellationRequested();
-        var silent = string.Join(", ", pings.Where(ping => !ping.Answer.IsCompletedSuccessfully).Select(ping => ping.Silo));
+        var asked = silos.GetApproximateSiloStatuses(onlyActive: true).Keys
+            .Where(silo => !silo.Equals(silos.SiloAddress) && Answers.MayBeMadeBy(silo, manifests)).Order();
+        var pings = await SiloAnswers.CollectAsync(asked, PingAsync, Patience, time, cancellationToken).ConfigureAwait(false);
+        var silent = string.Join(", ", pings.Where(ping => !ping.HasAnswered).Select(ping => ping.Silo));
         return silent.Length == 0 ? null : $"Active silos do not answer the calls of this silo within {Patience}: {silent}.";
+    }
+
+    private async Task<bool> PingAsync(SiloAddress silo)
+    {
+        await GetGrainService(silo).Ping().ConfigureAwait(false);
+        return true;
     }
 }
 

@@ -32,17 +32,9 @@ internal sealed class StreamSilos(
     public Task<(SiloAddress Silo, bool HasAnswered, T? Answer)[]> AskOthersAsync<T>(
         Func<IStreamSilo, Task<T>> ask, TimeSpan patience, Announcement? needed = null)
     {
-        return Task.WhenAll(silos.GetApproximateSiloStatuses(onlyActive: true).Keys.Where(IsAsked).Select(AskAsync));
-
-        bool IsAsked(SiloAddress silo) => !silo.Equals(silos.SiloAddress) && (needed ?? Answers).MayBeMadeBy(silo, manifests);
-
-        async Task<(SiloAddress, bool, T?)> AskAsync(SiloAddress silo)
-        {
-            var asking = ask(Of(silo));
-            asking.Ignore();
-            await ((Task)asking).WaitAsync(patience, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            return asking.IsCompletedSuccessfully ? (silo, true, await asking.ConfigureAwait(false)) : (silo, false, default);
-        }
+        var asked = silos.GetApproximateSiloStatuses(onlyActive: true).Keys
+            .Where(silo => !silo.Equals(silos.SiloAddress) && (needed ?? Answers).MayBeMadeBy(silo, manifests));
+        return SiloAnswers.CollectAsync(asked, silo => ask(Of(silo)), patience, time);
     }
 
     /// <summary>
@@ -50,12 +42,13 @@ internal sealed class StreamSilos(
     /// </summary>
     public async Task<bool> MayWorkElsewhereAsync(GrainId grain)
     {
-        var asking = Task.WhenAll(silos.GetApproximateSiloStatuses()
+        var asked = silos.GetApproximateSiloStatuses()
             .Where(one => one.Value is SiloStatus.Active or SiloStatus.ShuttingDown or SiloStatus.Stopping)
             .Where(one => !one.Key.Equals(silos.SiloAddress) && ReportsWork.MayBeMadeBy(one.Key, manifests))
-            .Select(one => Of(one.Key).IsAtWork(grain)));
-        await ((Task)asking).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        return !asking.IsCompletedSuccessfully || (await asking.ConfigureAwait(false)).Contains(true);
+            .Select(one => one.Key);
+        var answers = await SiloAnswers.CollectAsync(asked, silo => Of(silo).IsAtWork(grain), Timeout.InfiniteTimeSpan, time)
+            .ConfigureAwait(false);
+        return answers.Any(one => !one.HasAnswered || one.Answer);
     }
 
     /// <summary>False for a silo that is known to run an earlier release.</summary>
