@@ -4,4 +4,11 @@ namespace Orleans.Replication.Raft.Time;
 internal readonly record struct Backoff(TimeSpan First, TimeSpan Longest)
 {
     public TimeSpan After(TimeSpan pause) => 2 * pause < Longest ? 2 * pause : Longest;
+
+    /// <summary>The pause after this number of failures in a row. After one, it is <see cref="First"/>.</summary>
+    public TimeSpan At(int failures)
+    {
+        var ticks = Math.ScaleB(First.Ticks, failures - 1);
+        return ticks < Longest.Ticks ? TimeSpan.FromTicks((long)ticks) : Longest;
+    }
 }

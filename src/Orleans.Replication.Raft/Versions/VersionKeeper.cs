@@ -1,10 +1,10 @@
-using System.Threading.Channels;
 using Microsoft.Extensions.Logging;
 using Orleans.Replication.Raft.Engine;
 using Orleans.Replication.Raft.Membership;
 using Orleans.Replication.Raft.Messages;
 using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Raft.Proposals;
+using Orleans.Replication.Raft.Time;
 using Orleans.Replication.Raft.Wire;
 
 namespace Orleans.Replication.Raft.Versions;
@@ -23,9 +23,7 @@ internal sealed partial class VersionKeeper(
 {
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
 
-    private readonly Channel<bool> _news = Channel.CreateBounded<bool>(
-        new BoundedChannelOptions(1) { FullMode = BoundedChannelFullMode.DropWrite });
-
+    private readonly Wakeup _wakeup = new(time);
     private readonly UpgradeHold _hold = new(time);
     private volatile IReadOnlyList<VersionReport> _reports = [];
     private bool _hasSeenOlder;
@@ -52,17 +50,17 @@ internal sealed partial class VersionKeeper(
     /// <summary>Runs until the version is the newest one and the folder is marked, or until the token is cancelled.</summary>
     public async Task RunAsync(CancellationToken cancellationToken)
     {
-        table.Changed += Wake;
-        engine.LeadershipChanged += Wake;
+        table.Changed += _wakeup.Signal;
+        engine.LeadershipChanged += _wakeup.Signal;
         try
         {
             for (var isDue = false; !await TryStepAsync(isDue, cancellationToken).ConfigureAwait(false);)
-                isDue = await WaitAsync(cancellationToken).ConfigureAwait(false);
+                isDue = !await _wakeup.WaitAsync(Interval, cancellationToken).ConfigureAwait(false);
         }
         finally
         {
-            table.Changed -= Wake;
-            engine.LeadershipChanged -= Wake;
+            table.Changed -= _wakeup.Signal;
+            engine.LeadershipChanged -= _wakeup.Signal;
         }
     }
 
@@ -191,18 +189,6 @@ internal sealed partial class VersionKeeper(
 
     private List<VersionReport> FindObstacles(IEnumerable<VersionReport> reports) =>
         [.. reports.Where(report => report.Speaks is null || report.Speaks < options.NewestVersion)];
-
-    /// <returns>True after the interval; false after an event.</returns>
-    private async Task<bool> WaitAsync(CancellationToken cancellationToken)
-    {
-        using var interval = new CancellationTokenSource(Interval, time);
-        using var either = CancellationTokenSource.CreateLinkedTokenSource(interval.Token, cancellationToken);
-        await ((Task)_news.Reader.ReadAsync(either.Token).AsTask()).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        cancellationToken.ThrowIfCancellationRequested();
-        return interval.IsCancellationRequested;
-    }
-
-    private void Wake() => _news.Writer.TryWrite(true);
 
     [LoggerMessage(Level = LogLevel.Information, Message =
         "All members of group '{Group}' speak cluster version {Newest}. The version stays {Current}, and going back works, "

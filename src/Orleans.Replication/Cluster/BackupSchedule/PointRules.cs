@@ -2,6 +2,7 @@ using Orleans.Configuration;
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Backups;
+using Orleans.Replication.Raft.Time;
 
 namespace Orleans.Replication.Cluster.BackupSchedule;
 
@@ -104,7 +105,7 @@ internal sealed class PointRules(TimeSpan every, RaftBackupOptions options)
         // The delay starts at 10 s and doubles up to 5 minutes, because each attempt reads all entries since the last good point.
         var first = new[] { every, options.TakeoverTimeout / 6 }.Min();
         var longest = new[] { every, options.TakeoverTimeout * 5 }.Max();
-        var delay = new[] { first * Math.Pow(2, Math.Min(chain.Failures - 1, 20)), longest }.Min();
+        var delay = new Backoff(first, longest).At(chain.Failures);
         return ScheduleRules.Believe(chain.FailedTicks, now) + delay ?? now;
     }
 

@@ -3,6 +3,7 @@ using Cronos;
 using Orleans.Configuration;
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Model;
+using Orleans.Replication.Raft.Time;
 
 namespace Orleans.Replication.Cluster.BackupSchedule;
 
@@ -58,8 +59,8 @@ internal sealed class ScheduleRules
         if (ledger.Failures > 0 && Believe(ledger.FailedTicks, now) is { } failed)
         {
             // The delay starts at 10 s and doubles, because each attempt holds writes for a moment.
-            var delay = _options.TakeoverTimeout / 6 * Math.Pow(2, Math.Min(ledger.Failures - 1, 20));
-            return new[] { failed + delay, failed + LongestRetryDelay, Next(failed) }.Min();
+            var delay = new Backoff(_options.TakeoverTimeout / 6, LongestRetryDelay).At(ledger.Failures);
+            return new[] { failed + delay, Next(failed) }.Min();
         }
 
         var last = ledger.Good.LastOrDefault(good => !good.RestartsChain);

@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
+using Orleans.Replication.Raft.Time;
 
 namespace Orleans.Replication.Cluster.BackupSchedule;
 
@@ -66,8 +67,9 @@ internal abstract class StoreRequests(TimeSpan timeout, TimeProvider time)
 
         async Task<T> RepeatAsync()
         {
-            for (var (attempt, pause) = (1, FirstPause); ; attempt++, pause *= 2)
+            for (var attempt = 1; ; attempt++)
             {
+                var pause = new Backoff(FirstPause, limit).At(attempt);
                 try
                 {
                     return await send(traffic, either.Token).ConfigureAwait(false);

@@ -12,6 +12,7 @@ using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Backups;
 using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Raft.Runtime;
+using Orleans.Replication.Raft.Time;
 
 namespace Orleans.Replication.Cluster.Backups;
 
@@ -34,7 +35,7 @@ internal sealed partial class ClusterBackup(
     /// <summary>The limit of the first hold. It doubles after each hold that has ended early.</summary>
     private static readonly TimeSpan FirstLimit = TimeSpan.FromMilliseconds(800);
 
-    private static readonly TimeSpan FirstDelay = TimeSpan.FromMilliseconds(250);
+    private static readonly Backoff Delays = new(TimeSpan.FromMilliseconds(250), TimeSpan.FromSeconds(8));
     private static readonly TimeSpan OpenTimeout = TimeSpan.FromSeconds(3);
 
     /// <summary>The silos that have failed in recovery points since the last good one. These run one at a time.</summary>
@@ -154,7 +155,7 @@ internal sealed partial class ClusterBackup(
             }
 
             await attempts.DropCutAsync().ConfigureAwait(false);
-            await Task.Delay(FirstDelay * (1 << attempts.Failures), time, cancellationToken).ConfigureAwait(false);
+            await Task.Delay(Delays.At(attempts.Failures + 1), time, cancellationToken).ConfigureAwait(false);
         }
     }
 

@@ -2,9 +2,9 @@ using Microsoft.Extensions.Logging;
 using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
-using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.Time;
 
 namespace Orleans.Replication.Cluster.Moves;
 

@@ -9,6 +9,7 @@ using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Model;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Time;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Cluster.Moves;

@@ -1,9 +1,9 @@
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
-using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Raft.StateMachine;
+using Orleans.Replication.Raft.Time;
 
 namespace Orleans.Replication.Cluster.Moves;
 

@@ -1,11 +1,11 @@
 using System.Diagnostics.Metrics;
-using System.Threading.Channels;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Model;
 using Orleans.Replication.Raft.Engine;
+using Orleans.Replication.Raft.Time;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Providers.GrainDirectories;
@@ -30,8 +30,7 @@ internal sealed partial class SiloLease : ILifecycleParticipant<ISiloLifecycle>,
     private readonly Meter _meter = new("Orleans.Replication");
     private readonly Counter<long> _losses;
     private readonly CancellationTokenSource _stopping = new();
-    private readonly Channel<bool> _wake =
-        Channel.CreateBounded<bool>(new BoundedChannelOptions(1) { FullMode = BoundedChannelFullMode.DropWrite });
+    private readonly Wakeup _wakeup;
 
     // The lock guards the holder and the fields below it.
     private readonly Lock _lock = new();
@@ -52,6 +51,7 @@ internal sealed partial class SiloLease : ILifecycleParticipant<ISiloLifecycle>,
         (_client, _loops, _clock, _logger) = (client, loops, LeaseClock.Of(time), loggers.CreateLogger(LogCategories.SiloLease));
         (_holder, _responseTimeout) = (new(self.SiloAddress, options.Value.ActivationLease), messaging.Value.ResponseTimeout);
         (_isOn, _origin, _validUntil) = (options.Value.ActivationLease > TimeSpan.Zero, _clock.GetTimestamp(), _holder.ValidUntil.Ticks);
+        _wakeup = new(_clock);
         _losses = _meter.CreateCounter<long>(
             "orleans.replication.lease.lost", "{lease}", "How often this silo has lost its activation lease.");
         _meter.CreateObservableGauge(
@@ -100,7 +100,7 @@ internal sealed partial class SiloLease : ILifecycleParticipant<ISiloLifecycle>,
     {
         // The cluster version may have risen since the last request.
         if (_isOn && Volatile.Read(ref _validUntil) == long.MaxValue)
-            _wake.Writer.TryWrite(true);
+            _wakeup.Signal();
         long? number = null;
         await WaitUntilAsync(() => (number = IsValid ? _holder.Number : null) is not null || _holder.IsBarred, limit: null, cancellationToken)
             .ConfigureAwait(false);
@@ -129,7 +129,7 @@ internal sealed partial class SiloLease : ILifecycleParticipant<ISiloLifecycle>,
 
         try
         {
-            _wake.Writer.TryWrite(true);
+            _wakeup.Signal();
             return await WaitUntilAsync(() => _answeredRound > round && (!_isOffered || IsOver()), limit, cancellationToken)
                 .ConfigureAwait(false);
         }
@@ -193,12 +193,8 @@ internal sealed partial class SiloLease : ILifecycleParticipant<ISiloLifecycle>,
                 isNeeded = _isOn || _awaited.Count > 0;
             var pause = isNeeded ? await TryRoundAsync(cancellationToken).ConfigureAwait(false) : LeaseHolder.MaxLength;
             await Task.Delay(MinPause, _clock, cancellationToken).ConfigureAwait(false);
-            if (pause <= MinPause)
-                continue;
-            using var due = new CancellationTokenSource(pause - MinPause, _clock);
-            using var either = CancellationTokenSource.CreateLinkedTokenSource(due.Token, cancellationToken);
-            await ((Task)_wake.Reader.ReadAsync(either.Token).AsTask()).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            cancellationToken.ThrowIfCancellationRequested();
+            if (pause > MinPause)
+                await _wakeup.WaitAsync(pause - MinPause, cancellationToken).ConfigureAwait(false);
         }
     }
 

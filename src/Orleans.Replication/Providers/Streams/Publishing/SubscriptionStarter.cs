@@ -6,6 +6,7 @@ using Microsoft.Extensions.Logging;
 using Orleans.Replication.Internals;
 using Orleans.Replication.Model;
 using Orleans.Replication.Providers.Streams.Logs;
+using Orleans.Replication.Raft.Time;
 using Orleans.Runtime;
 using Orleans.Serialization;
 
@@ -20,7 +21,7 @@ internal sealed partial class SubscriptionStarter(StreamInternals internals, ISe
     /// <summary>The pauses double, so these attempts take about two minutes.</summary>
     private const int MaxAttempts = 10;
 
-    private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(250);
+    private static readonly Backoff Pauses = new(TimeSpan.FromMilliseconds(250), TimeSpan.FromSeconds(64));
 
     private readonly ILogger _logger = loggers.CreateLogger(LogCategories.RaftStreamAdapter).WithPrintableText();
 
@@ -95,7 +96,7 @@ internal sealed partial class SubscriptionStarter(StreamInternals internals, ISe
     [SuppressMessage("Design", "CA1031", Justification = "The subscription is valid without the batch, and misses no event.")]
     private async Task PublishAsync(EventLogs logs, QualifiedStreamId stream, CancellationToken stopped)
     {
-        for (var (attempt, pause) = (1, FirstPause); !stopped.IsCancellationRequested; attempt++, pause *= 2)
+        for (var attempt = 1; !stopped.IsCancellationRequested; attempt++)
         {
             try
             {
@@ -110,7 +111,7 @@ internal sealed partial class SubscriptionStarter(StreamInternals internals, ISe
             {
                 if (!_pausing.TryAdd(stream, true))
                     return;
-                await Task.Delay(pause, logs.Time, stopped).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                await Task.Delay(Pauses.At(attempt), logs.Time, stopped).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
                 _pausing.TryRemove(stream, out _);
             }
             catch (Exception error)

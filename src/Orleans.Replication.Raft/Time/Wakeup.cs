@@ -1,6 +1,6 @@
 using System.Threading.Channels;
 
-namespace Orleans.Replication.Lifecycle;
+namespace Orleans.Replication.Raft.Time;
 
 /// <summary>Ends the pause of one loop early. A signal between two pauses ends the next one.</summary>
 internal sealed class Wakeup(TimeProvider time)
