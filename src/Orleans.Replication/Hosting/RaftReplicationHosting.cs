@@ -1,39 +1,18 @@
-using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.DependencyInjection.Extensions;
-using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Metadata;
 using Orleans.Replication;
-using Orleans.Replication.Cluster.Administration;
-using Orleans.Replication.Cluster.Backups;
-using Orleans.Replication.Cluster.Catalog;
-using Orleans.Replication.Cluster.Discovery;
-using Orleans.Replication.Cluster.Joining;
-using Orleans.Replication.Cluster.Moves;
-using Orleans.Replication.Cluster.Restores;
-using Orleans.Replication.Cluster.Shards;
-using Orleans.Replication.Cluster.Sites;
 using Orleans.Replication.Data;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Access;
 using Orleans.Replication.Hosting;
 using Orleans.Replication.Hosting.Health;
-using Orleans.Replication.Jobs;
 using Orleans.Replication.Lifecycle;
-using Orleans.Replication.Network.Rpc;
-using Orleans.Replication.Network.Transport;
-using Orleans.Replication.Providers.Clustering.Connections;
 using Orleans.Replication.Providers.Placement;
 using Orleans.Replication.Providers.StateRules;
-using Orleans.Replication.Providers.States;
-using Orleans.Replication.Providers.States.Collections;
-using Orleans.Replication.Providers.States.Leased;
-using Orleans.Replication.Providers.Streams;
 using Orleans.Replication.Raft;
 using Orleans.Runtime;
-using Orleans.Runtime.Hosting;
 
 namespace Orleans.Hosting;
 
@@ -61,15 +40,16 @@ public static partial class RaftReplicationExtensions
 
     /// <summary>
     /// Uses the groups of other silos, through one of the silos with a replica. Call it instead of <see cref="AddRaftReplication(ISiloBuilder, Action{RaftReplicationOptions})"/>.
-    /// <see cref="IReplicationGroup"/>, <see cref="ReplicatedStateAttribute"/> in ordinary grains, and all providers of this package except streams work as on those silos. Each access costs one
+    /// <see cref="IReplicationGroup"/>, <see cref="ReplicatedStateAttribute"/> in ordinary grains, and all providers of this package work as on those silos. Each access costs one
     /// request. <see cref="ReplicatedAttribute">Replicated grains</see> are never activated on this silo: calls to them go to silos with a replica. The silos must have an
     /// <see cref="RaftReplicationOptions.AccessToken"/>. Can be called more than once; all options apply.
     /// </summary>
     /// <remarks>
     /// Providers that the configuration names call this method automatically when <c>Orleans:Replication</c> has <see cref="RaftAccessOptions.Seeds"/> but no <see cref="RaftReplicationOptions.Peers"/>,
-    /// <see cref="RaftReplicationOptions.JoinAddresses"/> or <see cref="RaftReplicationOptions.Discovery"/>. Four options
-    /// of <see cref="RaftReplicationOptions"/> also apply to this silo:
-    /// <see cref="RaftReplicationOptions.ActivationLease"/>,
+    /// <see cref="RaftReplicationOptions.JoinAddresses"/> or <see cref="RaftReplicationOptions.Discovery"/>. Streams need
+    /// <c>StateChanges = false</c> on all silos. Some options of <see cref="RaftReplicationOptions"/> also apply to this silo:
+    /// the limits of queues for batched operations, <see cref="RaftReplicationOptions.StrictGrains"/>,
+    /// <see cref="RaftReplicationOptions.DecodeEveryWrite"/>, <see cref="RaftReplicationOptions.ActivationLease"/>,
     /// <see cref="RaftReplicationOptions.ShutdownTimeout"/>, <see cref="RaftOptions.MaxCommandBytes"/> and <see cref="RaftReplicationOptions.Shards"/>. The last two must be the same as on the silos with
     /// replicas.
     /// </remarks>
@@ -150,91 +130,6 @@ public static partial class RaftReplicationExtensions
         ArgumentNullException.ThrowIfNull(factory);
         return services.AddKeyedSingleton(group, (provider, _) => factory(provider, group));
     }
-
-    internal static void AddReplicas(IServiceCollection services)
-    {
-        UnhandledConfigurationErrors.Observe();
-        if (services.Any(service => service.ServiceType == typeof(AccessClient)))
-            throw new ReplicationConfigurationException(RemoteAccess.HasBoth);
-        services.BindReplicationOptions();
-        services.PostConfigure<RaftReplicationOptions>(options =>
-        {
-            options.ApplyDiscoveryDefaults();
-            RaftReplicationOptionsValidator.ResolveDataDirectory(options);
-            StandbyRole.EndAfterRecovery(options);
-        });
-        services.ConfigureFormatter<RaftReplicationOptions>();
-
-        services.AddSingleton<ReplicationHost>();
-        services.AddSingleton<ILocalReplicas>(provider => provider.GetRequiredService<ReplicationHost>());
-        services.AddSingleton<IReplicationHost>(provider => provider.GetRequiredService<ReplicationHost>());
-        services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(provider => provider.GetRequiredService<ReplicationHost>());
-        ShutdownLimit.AddTo(services);
-        SiloHost.AddTo(services);
-        SiloPortCheck.AddTo(services);
-        ReplicasOnly.AddTo(services);
-        services.TryAddSingleton<ISiloTransport, Libp2pTransport>();
-        services.TryAddSingleton<ISiloEnvironment, SiloEnvironment>();
-        services.AddSingleton<KnownSilos>();
-        services.AddSingleton<StallWatch>();
-        services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(provider => provider.GetRequiredService<StallWatch>());
-        SameSettings.AddTo(services);
-        services.AddHostedService<AlarmGauge>();
-        SiloPings.AddTo(services);
-        MixedDirectories.AddTo(services);
-        CopyNotices.AddTo(services);
-        services.AddSingleton<ProvenPeers>();
-        services.AddSingleton<ClusterCompaction>();
-        services.AddSingleton<ISiloOverview, LocalOverview>();
-        services.AddSingleton<ReplicationManager>();
-        services.AddSingleton<IReplicationManager>(provider => provider.GetRequiredService<ReplicationManager>());
-        services.AddSingleton<AdminService>().AddSingleton<RpcService, OperatorGate>();
-        services.AddSingleton<RpcService, ProofService>();
-        services.AddSingleton<RpcService, JoinService>();
-        services.AddSingleton<RpcService, DiscoveryService>();
-        services.AddSingleton<SiloDiscovery>();
-        services.AddSingleton<RpcService, RestoreService>();
-        services.AddSingleton<FoundingRestore>();
-        services.AddSingleton<RpcService, AccessService>();
-        services.AddSingleton<JoinClient>();
-        services.AddSingleton<Newcomer>();
-        services.AddSingleton<StopCheck>();
-        SiteKeeper.AddTo(services);
-        ClusterBackup.AddTo(services);
-        services.AddSingleton<IConfigurationValidator, RaftReplicationOptionsValidator>();
-        services.AddSettingDoubts();
-        ScheduledBackups.AddTo(services);
-        services.AddSingleton<GroupTables>();
-        BuiltInTables.AddTo(services);
-        ClaimSource.AddCatalog(services);
-        services.AddSingleton<CatalogCommands>();
-        MoveService.AddTo(services);
-        DeclaredStates.AddDataRequests(services);
-        AddStateRules(services);
-
-        services.AddSingleton<ShardReplicas>();
-        services.AddSingleton<IServedShards>(provider => provider.GetRequiredService<ShardReplicas>());
-        services.AddSingleton<ShardBalancer>();
-        IdentityGuards.AddTo(services);
-        services.AddKeyedSingleton<IGroupClient>(KeyedService.AnyKey, (provider, name) => provider.GetRequiredService<KnownSets>().IsShard((string)name!)
-            ? ActivatorUtilities.CreateInstance<ShardGroupClient>(provider, name!)
-            : new LocalGroupClient(provider.GetRequiredService<IReplicationHost>().GetGroup((string)name!)));
-        services.AddStates();
-        StreamFilters.AddTo(services);
-        services.AddSingleton<GrainGroups>();
-        services.TryAddSingleton<IReplicaLocator, ReplicaLocator>();
-        services.TryAddSingleton<LifecycleLoops>();
-        services.AddSingleton<LeaderJobs>();
-        services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(provider => provider.GetRequiredService<LeaderJobs>());
-        services.AddSingleton<IJobSource, CollectionSweeper>();
-        services.AddSingleton<IJobSource, EmptyStateSweeper>();
-        services.AddSingleton<IJobSource, ReadLeaseSweeper>();
-        services.AddSingleton<GroupActivations>();
-        services.AddSingleton<IConfigureGrainContextProvider>(provider => provider.GetRequiredService<GroupActivations>());
-        services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(provider => provider.GetRequiredService<GroupActivations>());
-        services.AddReplicatedGrains();
-        services.AddMissingClusteringError();
-    }
 }
 
 /// <summary>Adds replication to the services of a silo.</summary>
@@ -250,7 +145,32 @@ public static class RaftReplicationServiceCollectionExtensions
     {
         ArgumentNullException.ThrowIfNull(services);
         if (!services.Any(service => service.ServiceType == typeof(IReplicationHost)))
-            RaftReplicationExtensions.AddReplicas(services);
+            AddReplicas(services);
         return configure is null ? services : services.Configure(configure);
+    }
+
+    private static void AddReplicas(IServiceCollection services)
+    {
+        UnhandledConfigurationErrors.Observe();
+        if (services.Any(service => service.ServiceType == typeof(AccessClient)))
+            throw new ReplicationConfigurationException(RemoteAccess.HasBoth);
+
+        // Mostly from the lowest layer of docs/internals/architecture.md upwards. The order matters: Orleans runs the
+        // checks, and starts the parts of one stage, in the order of their registration.
+        services
+            .AddReplicaOptions()
+            .AddLifecycle()
+            .AddNetwork()
+            .AddHealth()
+            .AddAdministration()
+            .AddMembership()
+            .AddOptionChecks()
+            .AddBackups()
+            .AddCatalog()
+            .AddData()
+            .AddGroups()
+            .AddStateAccess()
+            .AddLeaderJobs()
+            .AddGrains();
     }
 }

@@ -55,7 +55,7 @@ public static partial class RaftReplicationExtensions
     }
 
     /// <summary>Adds what a silo with replicas needs for indexes and expiry, also if it declares none.</summary>
-    private static void AddStateRules(IServiceCollection services) =>
+    internal static void AddStateRules(IServiceCollection services) =>
         services.AddSingleton<DeclaredRules>()
             .AddSingleton<IGrainPropertiesProvider, PublishedRules.Publisher>()
             .AddSingleton<SiloRules>()
