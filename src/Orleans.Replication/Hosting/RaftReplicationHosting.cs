@@ -40,7 +40,8 @@ public static partial class RaftReplicationExtensions
 
     /// <summary>
     /// Uses the groups of other silos, through one of the silos with a replica. Call it instead of <see cref="AddRaftReplication(ISiloBuilder, Action{RaftReplicationOptions})"/>.
-    /// <see cref="IReplicationGroup"/>, <see cref="ReplicatedStateAttribute"/> in ordinary grains, and all providers of this package work as on those silos. Each access costs one
+    /// <see cref="IReplicationGroup"/>, <see cref="ReplicatedStateAttribute"/> in ordinary grains, and all providers of this
+    /// package work as on those silos. Each access costs one
     /// request. <see cref="ReplicatedAttribute">Replicated grains</see> are never activated on this silo: calls to them go to silos with a replica. The silos must have an
     /// <see cref="RaftReplicationOptions.AccessToken"/>. Can be called more than once; all options apply.
     /// </summary>

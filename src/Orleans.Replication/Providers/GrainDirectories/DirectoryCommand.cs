@@ -22,9 +22,14 @@ internal abstract record DirectoryCommand
     private const byte UnregisterManyKind = 4;
     private const byte UnregisterStepKind = 5;
 
-    /// <summary>Registers an entry if the grain has no entry, or has the previous one. The answer is the entry that is registered after the command.</summary>
+    /// <summary>
+    /// Registers an entry if the grain has no entry, or has the previous one. The answer is the entry that is registered
+    /// after the command.
+    /// </summary>
     /// <param name="Entry">The entry.</param>
-    /// <param name="Previous">The entry that may be replaced; null to replace none. With the default activation id, any activation on the silo matches.</param>
+    /// <param name="Previous">
+    /// The entry that may be replaced; null to replace none. With the default activation id, any activation on the silo matches.
+    /// </param>
     public sealed record Register(DirectoryEntry Entry, DirectoryEntry? Previous) : DirectoryCommand;
 
     /// <summary>Removes the entry of a grain if the entry has this activation.</summary>

@@ -134,7 +134,10 @@ internal sealed class OperationType<TState, TResult>(
         catch (UnreadableStateException error)
         {
             throw new UnreadableStateException(
-                $"The leader's silo cannot read {StateKey.Describe(key)} for the operation. {error.Message} Nothing was written. If an upgrade is in progress, complete it. To change the type of the state, clear the state first.", error);
+                $"The leader's silo cannot read {StateKey.Describe(key)} for the operation. {error.Message} "
+                + "Nothing was written. If an upgrade is in progress, complete it. "
+                + "To change the type of the state, clear the state first.",
+                error);
         }
     }
 
