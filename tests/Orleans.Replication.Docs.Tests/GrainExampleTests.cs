@@ -58,7 +58,7 @@ public sealed partial class GrainExampleTests
     }
 
     [Theory]
-    [InlineData("new InMemoryReplicatedState")]
+    [InlineData("new InMemoryReplicatedState<Stock>")]
     [InlineData("new InProcessTestClusterBuilder")]
     [InlineData("new TestClusterBuilder")]
     public async Task The_tests_of_a_grain_pass(string text)
@@ -69,11 +69,13 @@ public sealed partial class GrainExampleTests
         Assert.Empty(await program.RunToEndAsync());
     }
 
-    [Fact]
-    public async Task The_test_of_an_expiry_passes()
+    [Theory]
+    [InlineData("docs/build/expiry.md", "FakeTimeProvider")]
+    [InlineData("docs/build/testing-grains.md", "FakeTimeProvider")]
+    [InlineData("docs/build/transfers.md", "new InMemoryReplicationGroup")]
+    public async Task The_test_of_the_types_of_a_page_passes(string page, string text)
     {
-        const string Expiry = "docs/build/expiry.md";
-        using var program = new ExampleProcess(new(Expiry, "FakeTimeProvider") { Types = [Expiry] });
+        using var program = new ExampleProcess(new(page, text) { Types = [page] });
 
         Assert.Empty(await program.RunToEndAsync());
     }

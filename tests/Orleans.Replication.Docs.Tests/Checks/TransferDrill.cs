@@ -30,10 +30,10 @@ await cluster.DeployAsync();
 
 string[] names = ["{ann}/cash", "{ann}/savings", "{ann}/travel"];
 foreach (var name in names)
-    await StateOf(name).ApplyAsync(account => account.Deposit(Opening));
+    await cluster.Client.GetGrain<IAccountGrain>(name).PayIn(Guid.NewGuid(), Opening);
 var group = isSharded ? $"bank.{System.IO.Hashing.XxHash64.HashToUInt64("ann"u8) % 2}" : "bank";
 
-ConcurrentQueue<(Order Order, bool IsPaid)> answers = [];
+ConcurrentQueue<(Order Order, Outcome Outcome)> answers = [];
 using var end = new CancellationTokenSource();
 var payers = Enumerable.Range(0, 6).Select(seed => PayRandomlyAsync(new(seed))).ToArray();
 await MoreAnswersAsync();
@@ -46,11 +46,12 @@ await MoreAnswersAsync();
 end.Cancel();
 await Task.WhenAll(payers);
 
-Assert.True(lost > 0 && answers.Any(answer => answer.IsPaid) && answers.Any(answer => !answer.IsPaid));
-await Task.WhenAll(answers.Select(async answer => Assert.Equal(answer.IsPaid, await PayAsync(answer.Order))));
+Assert.True(lost > 0);
+Assert.Equal([Outcome.Paid, Outcome.TooPoor], answers.Select(answer => answer.Outcome).Distinct().Order());
+await Task.WhenAll(answers.Select(async answer => Assert.Equal(answer.Outcome, await PayAsync(answer.Order))));
 foreach (var name in names)
 {
-    var paid = answers.Where(answer => answer.IsPaid).Select(answer => answer.Order);
+    var paid = answers.Where(answer => answer.Outcome == Outcome.Paid).Select(answer => answer.Order);
     var expected = Opening + paid.Sum(order => (order.To == name ? order.Cents : 0) - (order.From == name ? order.Cents : 0));
     Assert.Equal(expected, await StateOf(name).ReadAsync(account => account.Cents));
     Assert.InRange(expected, 0, names.Length * Opening);
@@ -64,7 +65,7 @@ IReplicatedState<Account> StateOf(string name)
     return bank.GetState(bank.ReferenceOf<Account>(cluster.Client.GetGrain<IAccountGrain>(name)));
 }
 
-Task<bool> PayAsync(Order order) =>
+Task<Outcome> PayAsync(Order order) =>
     Payments.PayAsync(cluster.Client.GetGrain<IAccountGrain>(order.From), order.Id, order.To, order.Cents, default);
 
 async Task PayRandomlyAsync(Random random)
