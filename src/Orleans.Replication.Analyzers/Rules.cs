@@ -89,6 +89,21 @@ internal static class Rules
         "A parameter of a primary constructor is not stored",
         "Copy '{0}' into a member with [Id], and use only that member, because the parameter is not stored");
 
+    // The template does not raise the next two: an enum need not be a refusal, and a failed condition can mean "already done".
+    public static readonly DiagnosticDescriptor EnumIsIgnored = Create(
+        "ORLREP016",
+        DiagnosticSeverity.Info,
+        "A transaction ignores an enum result",
+        "To refuse, return a bool, call ApplyOrCancel and take the reason from CancelledBy, because Apply commits all "
+        + "steps whichever value this operation returns");
+
+    public static readonly DiagnosticDescriptor ResultIsDropped = Create(
+        "ORLREP017",
+        DiagnosticSeverity.Info,
+        "The result of a transaction that can be cancelled is dropped",
+        "Check Committed of the result, because this transaction writes nothing and does not throw when a condition "
+        + "fails or a step cancels it");
+
     private static DiagnosticDescriptor Create(string id, DiagnosticSeverity severity, string title, string message) => new(
         id,
         title,

@@ -5,13 +5,13 @@ using Microsoft.CodeAnalysis.Operations;
 
 namespace Orleans.Replication.Analyzers;
 
-/// <summary>Reports steps of transactions that are committed although a check has failed, or is outdated.</summary>
+/// <summary>Reports transactions that ignore a failed check, or rest on an outdated one.</summary>
 [DiagnosticAnalyzer(LanguageNames.CSharp)]
 public sealed class TransactionAnalyzer : DiagnosticAnalyzer
 {
     /// <inheritdoc/>
     public override ImmutableArray<DiagnosticDescriptor> SupportedDiagnostics { get; } =
-        [Rules.FalseIsIgnored, Rules.StaleTransaction];
+        [Rules.FalseIsIgnored, Rules.StaleTransaction, Rules.EnumIsIgnored, Rules.ResultIsDropped];
 
     /// <inheritdoc/>
     public override void Initialize(AnalysisContext context)
@@ -28,11 +28,21 @@ public sealed class TransactionAnalyzer : DiagnosticAnalyzer
     private static void Check(SemanticModelAnalysisContext context, Declarations declarations)
     {
         var file = new SourceFile(context.SemanticModel, context.CancellationToken);
-        var parts = file.All<IInvocationOperation>().Where(IsPart).ToList();
+        var parts = file.All<IInvocationOperation>().Where(TransactionParts.IsPart).ToList();
         if (parts.Count == 0)
             return;
-        foreach (var step in parts.Where(part => IgnoresFalse(part, file)))
-            Report(Rules.FalseIsIgnored, step);
+        foreach (var step in parts)
+        {
+            var ignored = IgnoredResultOf(step, file);
+            if (ignored?.SpecialType == SpecialType.System_Boolean)
+                Report(Rules.FalseIsIgnored, step);
+            else if (IsEnum(ignored))
+                Report(Rules.EnumIsIgnored, step);
+        }
+
+        // The arguments are not marked here, because they would cover the findings of the steps.
+        foreach (var call in DroppedResults.Find(file))
+            context.ReportDiagnostic(Diagnostic.Create(Rules.ResultIsDropped, call.Syntax.ChildNodes().First().GetLocation()));
 
         var names = new StateNames(file);
         HashSet<(Body, ISymbol)> required =
@@ -56,18 +66,23 @@ public sealed class TransactionAnalyzer : DiagnosticAnalyzer
             Diagnostic.Create(rule, (call.Syntax.ChildNodes().LastOrDefault() ?? call.Syntax).GetLocation()));
     }
 
-    private static bool IsPart(IInvocationOperation call) => call.Type.Is(Symbols.Library, "GroupTransaction")
-        && call.TargetMethod.ContainingAssembly.IsSame(call.Type!.ContainingAssembly);
+    private static bool IsEnum(ITypeSymbol? type)
+    {
+        if (type.Is("System", "Nullable`1"))
+            type = ((INamedTypeSymbol)type!).TypeArguments[0];
+        return type?.TypeKind == TypeKind.Enum;
+    }
 
-    private static bool IgnoresFalse(IInvocationOperation step, SourceFile file)
+    /// <summary>Returns the result type of an <c>Apply</c> whose result is not taken; null for any other part.</summary>
+    private static ITypeSymbol? IgnoredResultOf(IInvocationOperation step, SourceFile file)
     {
         if (step.TargetMethod.Name != "Apply"
             || (step.Argument("step") is { } asked && file.FirstIn<IDiscardOperation>(asked) is null))
-            return false;
+            return null;
         var result = step.Argument("call") is null ? step.TargetMethod.TypeArguments.Last() : MethodOf(step, file)?.ReturnType;
         if (result.Is(Symbols.Library, "OperationResult`2"))
             result = ((INamedTypeSymbol)result!).TypeArguments[1];
-        return result?.SpecialType == SpecialType.System_Boolean;
+        return result;
     }
 
     /// <summary>Returns the method that a step runs on the leader.</summary>

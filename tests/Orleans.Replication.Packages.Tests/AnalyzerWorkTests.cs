@@ -42,6 +42,8 @@ public sealed class AnalyzerWorkTests(CountingAnalyzers analyzers) : IClassFixtu
     [InlineData("«await state.ApplyAsync(s => s.Long(state.Value.Count));»", "", "[Operation] public void Long(int n) { «n++;» }")]
     [InlineData("if (state.Value.Count > 0) new GroupTransaction()«.Apply(state.Reference, s => s.Set(#))»;")]
     [InlineData("«await state.UpdateAsync(s => { if (s.Count > 0) n = #; return s; });»")]
+    [InlineData("GroupTransaction t = new(); «t = t.Require(state.Reference, #); await G.TransactAsync(t);»", "IReplicationGroup G;")]
+    [InlineData("await G.TransactAsync(new GroupTransaction()«.Require(state.Reference, #)»);", "IReplicationGroup G;")]
     public async Task Longer_code_needs_no_more_work_for_each_of_its_parts(string body, string ofGrain = "", string ofState = "")
     {
         var (small, medium, large) = (await StepsAsync(20), await StepsAsync(40), await StepsAsync(80));
