@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using Microsoft.Extensions.Logging;
 
 namespace Orleans.Replication.Simulator;
@@ -9,28 +10,33 @@ internal static class BreakSearch
     public static async Task<bool> RunAsync(
         string shim, IReadOnlyList<Break> breaks, int first, int maxSeeds, int workers, LogLevel? log)
     {
-        List<int> needed = [];
-        await Parallel.ForEachAsync(breaks, new ParallelOptions { MaxDegreeOfParallelism = workers }, async (one, _) =>
+        ConcurrentQueue<Break> waiting = new(breaks);
+        ConcurrentBag<int> needed = [];
+        await Task.WhenAll(Enumerable.Range(0, workers).Select(_ => WorkAsync()));
+        Console.WriteLine($"The median number of seeds is {needed.Order().ElementAtOrDefault(needed.Count / 2)}.");
+        Console.WriteLine($"{needed.Count} passed, {breaks.Count - needed.Count} failed");
+        return needed.Count == breaks.Count;
+
+        async Task WorkAsync()
         {
-            var found = await SearchAsync(shim, one, first, maxSeeds, log);
-            lock (needed)
+            // The start of a process costs more than most searches. So the one without a break serves them all.
+            using var whole = new WorkerProcess(shim);
+            while (waiting.TryDequeue(out var one))
             {
+                using var broken = new WorkerProcess(shim, one);
+                var found = await SearchAsync(broken, whole, one, first, maxSeeds, log);
                 Console.WriteLine(found is null
                     ? $"NOT FOUND in {maxSeeds} seeds: {one.Name}"
                     : $"found with {found.Job.Seed - first + 1} seeds: {one.Name} ({found.Violation!.Rule})");
                 if (found is not null)
                     needed.Add(found.Job.Seed - first + 1);
             }
-        });
-        Console.WriteLine($"The median number of seeds is {needed.Order().ElementAtOrDefault(needed.Count / 2)}.");
-        Console.WriteLine($"{needed.Count} passed, {breaks.Count - needed.Count} failed");
-        return needed.Count == breaks.Count;
+        }
     }
 
-    private static async Task<Outcome?> SearchAsync(string shim, Break one, int first, int maxSeeds, LogLevel? log)
+    private static async Task<Outcome?> SearchAsync(
+        WorkerProcess broken, WorkerProcess whole, Break one, int first, int maxSeeds, LogLevel? log)
     {
-        using var broken = new WorkerProcess(shim, one);
-        using var whole = new WorkerProcess(shim);
         foreach (var job in Enumerable.Range(first, maxSeeds).Select(seed => new Job(seed, one.World)))
         {
             // A worker without a step has not started, for example because the product has no such method any more.

@@ -31,6 +31,8 @@ internal sealed record Break(string Name, Type Type, string Method, string Repla
     /// <summary>The break of a second guard, which would prevent the harm of this one.</summary>
     public Break? With { get; init; }
 
+    public bool Changes(string className) => Type.Name == className || With?.Changes(className) == true;
+
     /// <summary>Changes the product in this process.</summary>
     public void Apply()
     {
