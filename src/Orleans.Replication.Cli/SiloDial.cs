@@ -25,7 +25,7 @@ internal static class SiloDial
 {
     private const string Remedy =
         "Check that the silo runs, and that --at has the address in its log line 'Peer … listens on …', not its HTTP or Orleans port. "
-        + "If it is down or hangs, name another silo, or several with commas. "
+        + "If it is down or hangs, name another silo, or several with commas. On a busy machine, raise --timeout. "
         + "A single silo answers this tool only on its own machine, and on port 4001 only if it has an AdminToken and the port is free. "
         + "To choose the address, set Orleans:Replication:ListenAddresses, for example to /ip4/127.0.0.1/tcp/4002.";
 

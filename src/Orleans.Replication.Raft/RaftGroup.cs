@@ -347,7 +347,10 @@ public sealed partial class RaftGroup
             var request = new GroupRequest { Transfer = new Transfer { To = to ?? string.Empty } };
             var response = await channel.CallAsync(request, replica.Engine.RequestTimeout, cancellationToken).ConfigureAwait(false);
             if (response.Answer != Answer.Ok)
-                throw new GroupUnavailableException($"Leader '{leader}' did not transfer leadership: {(response.Reason.Length > 0 ? response.Reason : "it is not the leader any more")}.");
+            {
+                var reason = response.Reason.Length > 0 ? response.Reason.TrimEnd('.') : "it is not the leader any more";
+                throw new GroupUnavailableException($"Leader '{leader}' did not transfer leadership: {reason}.");
+            }
         }
         catch (Exception e) when (e is NotLeaderException or PeerUnavailableException)
         {

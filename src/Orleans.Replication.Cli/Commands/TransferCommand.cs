@@ -17,8 +17,11 @@ internal sealed class TransferCommand : RemoteCommand
             ? await SiloNames.ResolveAsync(client, silo, cancellationToken).ConfigureAwait(false)
             : null;
         var request = new AdminRequest { Transfer = new TransferRequest { To = to ?? string.Empty } };
-        await client.AskAsync(request, cancellationToken).ConfigureAwait(false);
-        report.Write(new { client.Group, To = to }, people => people.Line("The leader has stepped down. 'status' shows the new leader."));
+        var response = await client.AskAsync(request, cancellationToken).ConfigureAwait(false);
+        var outcome = response.Done is { WasLeader: true }
+            ? "That silo leads already. Nothing was changed."
+            : "The leader has stepped down. 'status' shows the new leader.";
+        report.Write(new { client.Group, To = to }, people => people.Line(outcome));
         return ExitCodes.Done;
     }
 }

@@ -67,9 +67,12 @@ internal sealed partial class ReplicationHost(
         // A silo that starts has not learned the sets of moves yet.
         if (sets.IsShard(name) || (_shards is null && ShardSets.MayBeShard(name)))
             throw (_shards ?? throw new ReplicationUnavailableException("This silo is starting, and does not know the silos of the shards yet. Nothing was written.")).Elsewhere(name);
+        var advice = sets.All.ContainsKey(name)
+            ? $"'{name}' is a set of shards. Name one of them, such as '{ShardSets.GroupOf(name, 0)}'."
+            : $"Add the name to {nameof(RaftReplicationOptions)}.{nameof(RaftReplicationOptions.Groups)} on every silo.";
         throw new ReplicationConfigurationException(
             $"This silo has no replication group '{name}', only {string.Join(", ", running.Groups.Select(group => $"'{group.Name}'"))}. "
-            + $"Add the name to {nameof(RaftReplicationOptions)}.{nameof(RaftReplicationOptions.Groups)} on every silo.");
+            + advice);
     }
 
     /// <inheritdoc/>

@@ -108,8 +108,10 @@ internal sealed partial class AdminService(
             case AdminRequest.KindOneofCase.Move when moves is not null:
                 return new AdminResponse { Move = await moves.AnswerAsync(request.Move, cancellationToken).ConfigureAwait(false) };
             case AdminRequest.KindOneofCase.Transfer:
-                await manager.TransferLeadershipAsync(group, request.Transfer.To.Length == 0 ? null : request.Transfer.To, cancellationToken).ConfigureAwait(false);
-                return Done();
+                var to = request.Transfer.To.Length == 0 ? null : request.Transfer.To;
+                var wasLeader = to is not null && host.Groups.Any(one => one.Name == group && one.GetStatus().Leader == to);
+                await manager.TransferLeadershipAsync(group, to, cancellationToken).ConfigureAwait(false);
+                return new AdminResponse { Done = new() { WasLeader = wasLeader } };
             case AdminRequest.KindOneofCase.Snapshot:
                 return Done(await manager.TakeSnapshotAsync(group, cancellationToken).ConfigureAwait(false));
             case AdminRequest.KindOneofCase.Backup:
