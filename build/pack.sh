@@ -2,11 +2,16 @@
 # Packs all packages into artifacts/packages. Removes their earlier copies from the cache of NuGet, which would be used otherwise: the version number stays the same.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-for project in src/*/*.csproj templates/*/*.csproj; do
-  if [[ "$project" == *.Nethermind.csproj ]]; then
-    build/nethermind.sh probe || { [ $? -eq 77 ] && continue; exit 1; }
-  fi
-  dotnet pack "$project" -o artifacts/packages -v quiet --nologo
-done
+source build/environment.sh
+
+# One solution builds each project once, and several at a time.
+mkdir -p artifacts
+(cd artifacts && print_solution $(ls ../src/*/*.csproj ../templates/*/*.csproj | grep -v Nethermind) > Pack.slnx)
+dotnet pack artifacts/Pack.slnx --configuration Release --output artifacts/packages --verbosity minimal --nologo
+if build/nethermind.sh probe; then
+  dotnet pack src/Orleans.Replication.Nethermind --output artifacts/packages --verbosity minimal --nologo
+elif [ $? -ne 77 ]; then
+  exit 1
+fi
 rm -rf "${NUGET_PACKAGES:-$HOME/.nuget/packages}"/orleans.replication{,.*}
 ls artifacts/packages
