@@ -25,7 +25,7 @@ internal interface IPurse : IGrainWithStringKey
     Task<long> Balance();
 }
 
-/// <summary>The account of docs/build/transfers.md.</summary>
+/// <summary>The transfer of docs/build/transfers.md, with one reason for a refusal.</summary>
 internal sealed class PurseGrain(
     [ReplicatedState("account")] IReplicatedState<Purse> account,
     [ReplicatedState("outcomes")] IReplicatedDictionary<int, bool> outcomes,
