@@ -201,6 +201,7 @@ public sealed class Cluster : IAsyncDisposable
             silo.ConfigureEndpoints(IPAddress.Loopback, Port(index, 1), Port(index, 2))
                 .Configure<SiloOptions>(options => options.SiloName = $"silo-{index}")
                 .Configure<ConnectionOptions>(options => options.OpenConnectionTimeout = CallTimeout)
+                .Configure<GrainCollectionOptions>(options => options.ActivationTimeout = CallTimeout)
                 .Configure<SiloMessagingOptions>(options =>
                     (options.ResponseTimeout, options.SystemResponseTimeout) = (CallTimeout, CallTimeout))
                 .Configure<ClusterMembershipOptions>(options => options.NumMissedProbesLimit = 100)
