@@ -4,7 +4,6 @@ using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json;
 using Orleans.Replication.Raft.Model;
-using Orleans.Replication.Raft.Runtime;
 using Orleans.Replication.Raft.Snapshots;
 using Orleans.Replication.Raft.StateMachine;
 using Orleans.Replication.Raft.Storage;
@@ -17,7 +16,7 @@ namespace Orleans.Replication.Raft.Backups;
 /// </summary>
 internal sealed class GroupBackup(
     GroupFolder folder, IReadOnlyList<string> voters, IReadOnlyList<IReplicatedTable> tables, VersionTable versions,
-    StateStore state, string dataDirectory, TimeProvider time)
+    StateStore state, RunningCopies copies, string dataDirectory, TimeProvider time)
 {
     public async Task<RaftBackupInfo> WriteAsync(Stream destination, CancellationToken cancellationToken)
     {
@@ -25,7 +24,7 @@ internal sealed class GroupBackup(
         try
         {
             // RocksDB blocks until its memory table is on disk, so use a separate thread.
-            var position = await Platform.Current.RunBlockingAsync(() => state.Checkpoint(checkpoint)).ConfigureAwait(false);
+            var position = await copies.RunAsync(() => state.Checkpoint(checkpoint)).ConfigureAwait(false);
             var info = Describe(position);
             using var writer = new BackupWriter(destination);
             await writer.WriteAsync(info, checkpoint, cancellationToken).ConfigureAwait(false);
@@ -42,7 +41,7 @@ internal sealed class GroupBackup(
     {
         var copy = NewCopy();
         var point = state.Mark();
-        return new(point, Describe(point.Position), copy, excerpt, closing);
+        return new(point, Describe(point.Position), copy, excerpt, copies, closing);
     }
 
     private string NewCopy() => BackupCopies.NewPath(dataDirectory, folder.Members.Group);

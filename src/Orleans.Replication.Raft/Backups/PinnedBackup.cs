@@ -1,4 +1,3 @@
-using Orleans.Replication.Raft.Runtime;
 using Orleans.Replication.Raft.StateMachine;
 using Orleans.Replication.Raft.Storage;
 
@@ -9,11 +8,17 @@ namespace Orleans.Replication.Raft.Backups;
 /// <param name="info">The header.</param>
 /// <param name="folder">A new path for the copy of the state.</param>
 /// <param name="excerpt">Writes the entries of a recovery point.</param>
+/// <param name="copies">Runs the seal.</param>
 /// <param name="closing">Cancelled when the replica closes. After that, only a sealed backup can be written.</param>
 internal sealed class PinnedBackup(
-    RewindPoint point, RaftBackupInfo info, string folder, LogExcerpt excerpt, CancellationToken closing) : IDisposable
+    RewindPoint point, RaftBackupInfo info, string folder, LogExcerpt excerpt, RunningCopies copies,
+    CancellationToken closing) : IDisposable
 {
     private Task<ClusterBackupGroup>? _sealing;
+    private bool _isDisposed;
+
+    /// <summary>The seal and the owner of this object use the copy. The last one to finish deletes it.</summary>
+    private int _users = 2;
 
     /// <summary>True if the seal has taken log entries, and not the state.</summary>
     public bool HasEntries { get; private set; }
@@ -21,19 +26,7 @@ internal sealed class PinnedBackup(
     /// <summary>Copies the state, and returns the description of what <see cref="WriteAsync"/> will write.</summary>
     /// <param name="since">For a recovery point: takes only the entries after this base, if the log still has them.</param>
     /// <exception cref="IOException">The disk is full or cannot be written, or the replica was closed.</exception>
-    public Task<ClusterBackupGroup> SealAsync(PointBase? since = null) => _sealing ??= Platform.Current.RunBlockingAsync(() =>
-    {
-        using (point)
-        {
-            RequireOpen();
-            HasEntries = since?.Incarnation == info.Incarnation && excerpt.TryWrite(folder, since, point);
-            if (!HasEntries)
-                point.CopyTo(folder);
-            var bytes = BackupWriter.Measure(info, folder);
-            RequireOpen();
-            return ClusterBackupGroup.Of(info, bytes);
-        }
-    });
+    public Task<ClusterBackupGroup> SealAsync(PointBase? since = null) => _sealing ??= copies.RunAsync(() => Seal(since));
 
     /// <summary>Writes the backup, once. Then deletes the copy, because it keeps files that the state has replaced.</summary>
     /// <exception cref="IOException">The copy cannot be read, or the destination cannot be written.</exception>
@@ -54,14 +47,33 @@ internal sealed class PinnedBackup(
     {
         if (_sealing is null)
             point.Dispose();
-        else
-            _ = _sealing.ContinueWith(DeleteAfter, CancellationToken.None, TaskContinuationOptions.ExecuteSynchronously, TaskScheduler.Default);
+        else if (!Interlocked.Exchange(ref _isDisposed, true))
+            ReleaseCopy();
+    }
 
-        void DeleteAfter(Task sealing)
+    private ClusterBackupGroup Seal(PointBase? since)
+    {
+        try
         {
-            _ = sealing.Exception;
-            BackupCopies.Delete(folder);
+            RequireOpen();
+            HasEntries = since?.Incarnation == info.Incarnation && excerpt.TryWrite(folder, since, point);
+            if (!HasEntries)
+                point.CopyTo(folder);
+            var bytes = BackupWriter.Measure(info, folder);
+            RequireOpen();
+            return ClusterBackupGroup.Of(info, bytes);
         }
+        finally
+        {
+            point.Dispose();
+            ReleaseCopy();
+        }
+    }
+
+    private void ReleaseCopy()
+    {
+        if (Interlocked.Decrement(ref _users) == 0)
+            BackupCopies.Delete(folder);
     }
 
     private void RequireOpen()

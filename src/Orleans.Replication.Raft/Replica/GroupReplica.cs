@@ -38,6 +38,7 @@ internal sealed partial class GroupReplica : IAsyncDisposable
     private readonly DivergenceWatch _divergence;
     private readonly (string Name, Func<CancellationToken, Task> Run)[] _loops;
     private readonly RemovedMembers _removed = new();
+    private readonly RunningCopies _copies = new();
     private Task _running = Task.CompletedTask;
     private int _isGivenUp;
     private volatile bool _isStarted;
@@ -370,6 +371,7 @@ internal sealed partial class GroupReplica : IAsyncDisposable
         {
             // Close the state only after all its users have stopped. Release the folder even if closing the state fails.
             await Engine.DisposeAsync().ConfigureAwait(false);
+            await _copies.WaitAsync().ConfigureAwait(false);
             await _snapshotTaker.DisposeAsync().ConfigureAwait(false);
             await Snapshots.DisposeAsync().ConfigureAwait(false);
             try
@@ -453,7 +455,8 @@ internal sealed partial class GroupReplica : IAsyncDisposable
         await State.Prefetcher.StopAsync().ConfigureAwait(false);
     }
 
-    private GroupBackup NewBackup() => new(_folder, Voters(), Options.Tables, Versions.Table, State, _dataDirectory, _time);
+    private GroupBackup NewBackup() =>
+        new(_folder, Voters(), Options.Tables, Versions.Table, State, _copies, _dataDirectory, _time);
 
     private IReadOnlyList<string> Voters() => [.. Engine.CommittedConfiguration.Configuration.Voters.Select(voter => voter.Id).Order(StringComparer.Ordinal)];
 
