@@ -100,7 +100,7 @@ internal sealed class LogSender(
             await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
 
         // The log returns nothing if the leadership has ended.
-        if (log.ReadAsLeader(leadership, next, factor) is not { } read)
+        if (log.ReadAsLeader(leadership, member.Peer.Id, next, factor) is not { } read)
             return;
         if (read.Entries is not { } entries)
         {

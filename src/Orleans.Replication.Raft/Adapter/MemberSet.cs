@@ -20,6 +20,8 @@ namespace Orleans.Replication.Raft.Adapter;
 [SuppressMessage("Design", "CA1001", Justification = "The semaphore has no wait handle, and a late request may still use it.")]
 internal sealed class MemberSet(EngineContext engine, Func<(ICandidate Candidate, ILeader Leader)> owners)
 {
+    private static readonly TimeSpan DemotionWait = TimeSpan.FromMilliseconds(250);
+
     private readonly SemaphoreSlim _updating = new(1, 1);
     private readonly ConcurrentDictionary<string, PeerMember> _voters = new();
     private readonly ConcurrentDictionary<string, LearnerLink> _learners = new();
@@ -151,6 +153,24 @@ internal sealed class MemberSet(EngineContext engine, Func<(ICandidate Candidate
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             if (hadIt)
                 return;
+        }
+    }
+
+    /// <summary>
+    /// Sends a learner its committed demotion, and waits a moment for the answer. So it normally reports its new role
+    /// when the change returns. Never throws, because the change is made.
+    /// </summary>
+    public async Task SendDemotionAsync(Leadership leadership, string id, long index, CancellationToken cancellationToken)
+    {
+        if (FindLearner(id)?.Learner is not { } learner)
+            return;
+        learner.Log.SendEntries();
+        var time = engine.Setup.Time;
+        var began = time.GetTimestamp();
+        while (learner.Progress.FlushedIndexIn(leadership.Term) < index
+            && time.GetElapsedTime(began) < DemotionWait && !cancellationToken.IsCancellationRequested)
+        {
+            await Task.Delay(DemotionWait / 50, time, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 

@@ -13,6 +13,17 @@ internal static class ConfigurationRule
         configuration.Voters.Count(voter => isAmong(voter.Id)) > configuration.Voters.Count / 2;
 
     /// <summary>
+    /// Returns the first entry that a leader must not send to a member yet; null if it may send all (SAFETY 33).
+    /// A voter gets the entry that takes its vote only when that is committed. With the entry, it cannot be a candidate,
+    /// and it refuses the candidates without the entry, which may need its vote.
+    /// </summary>
+    /// <param name="member">The receiver.</param>
+    /// <param name="committed">The last committed configuration.</param>
+    /// <param name="now">The last configuration in the leader's log.</param>
+    public static long? FindWithheld(string member, LoggedConfiguration committed, LoggedConfiguration now) =>
+        committed.Configuration.IsVoter(member) && !now.Configuration.IsVoter(member) ? now.Index : null;
+
+    /// <summary>
     /// Checks whether a leader may append a new configuration to its log. Every majority of the old configuration must share a member with every majority of the new one. Otherwise
     /// two leaders could be elected in one term.
     /// </summary>

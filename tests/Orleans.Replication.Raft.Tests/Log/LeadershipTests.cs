@@ -35,7 +35,7 @@ public sealed class LeadershipTests
         Assert.Throws<NotLeaderException>(() => log.Log.Append(earlier, new byte[10]));
         Assert.Throws<NotLeaderException>(() => log.Log.AppendConfiguration(earlier, TestLog.Bootstrap, log.Configuration));
         Assert.Throws<NotLeaderException>(() => log.Log.PauseAppends(earlier));
-        Assert.Null(log.Log.ReadAsLeader(earlier, first: 1));
+        Assert.Null(log.Log.ReadAsLeader(earlier, "b", first: 1));
         Assert.False(log.Log.HasFlushedAsLeader(earlier, index: 1));
         Assert.False(log.Log.StepDown(earlier));
         await log.Log.CommitAsync(earlier);

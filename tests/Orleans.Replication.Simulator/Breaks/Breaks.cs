@@ -84,6 +84,13 @@ internal static class Breaks
         new("a leader with stalled entries stays", typeof(GiveWayRule), nameof(GiveWayRule.IsStalled), nameof(False)),
         new("elections ignore slow disks", typeof(Candidacy), nameof(Candidacy.OnCandidate), nameof(Nothing)),
         new("no vote for a new voter", typeof(VoteRule), nameof(VoteRule.MayBeNewVoter), nameof(False)),
+        new("a voter gets its demotion early", typeof(ConfigurationRule), nameof(ConfigurationRule.FindWithheld),
+            nameof(Nothing), World: "LeavingVoters.The_others_elect_when_the_leader_is_lost_during_the_change.Demotion"),
+        new("a voter gets its removal early", typeof(ConfigurationRule), nameof(ConfigurationRule.FindWithheld),
+            nameof(Nothing),
+            World: "LeavingVoters.The_others_elect_when_the_leader_is_lost_during_the_change.RemovalBeforeAWrite"),
+        new("slow voters get no more time", typeof(VoteRound), nameof(VoteRound.IsWon), nameof(IsDecided),
+            World: "Failover.A_candidate_that_is_always_refused_by_one_voter_waits_for_several_slow_ones"),
         new("queues have no limit", typeof(QueueSpace), nameof(QueueSpace.TryTake), nameof(TakeAlways)) { Rule = Rules.Bounded },
         new("queues free no space", typeof(PendingCommand), nameof(PendingCommand.LetGo), nameof(Nothing)) { Rule = Rules.Bounded },
         new("no snapshot is taken", typeof(SnapshotTaker), nameof(SnapshotTaker.OnApplied), nameof(Nothing)) { Rule = Rules.Bounded },
@@ -125,6 +132,9 @@ internal static class Breaks
     public static bool Nothing() => false;
 
     public static bool True(out bool __result) => Return(true, out __result);
+
+    private static bool IsDecided(VoteRound __instance, out bool __result) =>
+        Return(__instance.Decided.IsCompleted, out __result);
 
     private static bool FalseTask(out Task<bool> __result) => Return(Task.FromResult(false), out __result);
 

@@ -102,7 +102,10 @@ internal static class Failover
         await cluster.RequireWriteAsync(candidates, Seconds(40));
     }
 
-    /// <summary>Only the fast member has the entry of its demotion. So it refuses each candidate, and cannot be one.</summary>
+    /// <summary>
+    /// Only the fast member has the last entry, so it refuses each candidate. It cannot be one, because it takes itself
+    /// for removed. A leader of 0.5.0 can leave a member like that.
+    /// </summary>
     [Scenario]
     public static async Task A_candidate_that_is_always_refused_by_one_voter_waits_for_several_slow_ones(Simulation sim)
     {
@@ -113,11 +116,12 @@ internal static class Failover
         foreach (var voter in slow)
         {
             voter.Machine.Disk.FlushTime = Seconds(2);
-            sim.Network[leader.Machine, voter.Machine].RoundTrip = Ms(100);
+            sim.Network[leader.Machine, voter.Machine].Fault = LinkFault.Cut;
         }
 
         var last = fast.Read(group => group.Started!.Engine.LastIndex);
-        leader.CallAsync(group => group.DemoteAsync(fast.Id)).Ignore();
+        await fast.CallAsync(group => group.Started!.Engine.LearnRemovalAsync(last + 1, CancellationToken.None));
+        sim.Spawn(() => leader.Client().WriteAsync());
         while (fast.Read(group => group.Started!.Engine.LastIndex) == last)
             await sim.Delay(Ms(1));
         foreach (var link in sim.Network.LinksOf(leader.Machine))
