@@ -14,7 +14,7 @@ internal sealed class Leaders(Simulation sim)
     private readonly List<(SimProcess Process, RaftGroup Group)> _groups = [];
 
     /// <summary>Groups with the same name can have separate histories, for example before and after a restore.</summary>
-    private readonly Dictionary<(string Group, long Term), List<(string Member, string? Incarnation)>> _elected = [];
+    private readonly Dictionary<(string Group, long Term), List<Election>> _elected = [];
 
     /// <summary>The instance that the hooks report to.</summary>
     public static Leaders? Current { get; set; }
@@ -36,6 +36,13 @@ internal sealed class Leaders(Simulation sim)
         one is { Process: { IsDead: false, IsPaused: false }, Group.Started.Engine: { } engine }
         && engine.Configuration.Configuration.Voters.Count > 1
         && sim.Scheduler.Call(one.Process, () => one.Group.Role) == RaftRole.Leader);
+
+    /// <summary>All disks go back to this time, with their terms and votes. So the later terms can be won again.</summary>
+    public void GoBack(TimeSpan time)
+    {
+        foreach (var elections in _elected.Values)
+            elections.RemoveAll(election => election.At > time);
+    }
 
     private static void OnStart(RaftGroup __instance) => Current!.Add(__instance);
 
@@ -66,10 +73,10 @@ internal sealed class Leaders(Simulation sim)
             .Group?.Started?.Incarnation;
         if (!_elected.TryGetValue((name, term), out var elected))
             _elected[(name, term)] = elected = [];
-        var other = elected.Find(one => one.Incarnation == incarnation).Member;
+        var other = elected.Find(one => one.Incarnation == incarnation)?.Member;
         if (incarnation is not null && other is not null && other != engine.LocalId)
             sim.Fail(Rules.OneLeader, $"{name}: {engine.LocalId} and {other} are both elected in term {term}.");
-        elected.Add((engine.LocalId, incarnation));
+        elected.Add(new(engine.LocalId, incarnation, sim.Now));
     }
 
     private void Check(EngineContext receiver, string sender, long term, string kind)
@@ -78,4 +85,6 @@ internal sealed class Leaders(Simulation sim)
         if (_elected.GetValueOrDefault((name, term))?.Exists(one => one.Member == sender) != true)
             sim.Fail(Rules.OneLeader, $"{name}: {sender} sends {kind} to {receiver.LocalId} in term {term}, but has not won it.");
     }
+
+    private sealed record Election(string Member, string? Incarnation, TimeSpan At);
 }

@@ -5,6 +5,7 @@ internal sealed class DiskCopies(ApplicationWorld world, PointStore store)
 {
     private readonly string _folder = world.Terminal.NewFile();
     private List<string> _known = [];
+    private TimeSpan _takenAt;
 
     /// <param name="during">The ending of a file that must be on its way to the store; null for now.</param>
     public async Task TakeAsync(string? during = null)
@@ -17,6 +18,7 @@ internal sealed class DiskCopies(ApplicationWorld world, PointStore store)
         }
 
         world.Sim.Note("the disks are copied");
+        _takenAt = world.Sim.Now;
         _known = [.. store.Files.Keys];
         foreach (var silo in world.Deployment.Silos)
             Copy(silo.Machine.Folder, Path.Combine(_folder, silo.Machine.Id));
@@ -30,6 +32,7 @@ internal sealed class DiskCopies(ApplicationWorld world, PointStore store)
         world.Deployment.Clusters++;
         world.Deployment.Settings = world.Settings with { RestoreFrom = null };
         store.RollBack(_known);
+        world.Sim.Leaders.GoBack(_takenAt);
         foreach (var node in world.Deployment.Nodes)
         {
             var hasCopy = node.Role == Role.Silo && (survivor is null || node == survivor);
