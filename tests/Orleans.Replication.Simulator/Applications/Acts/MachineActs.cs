@@ -112,6 +112,13 @@ internal sealed class MachineActs(ApplicationWorld world)
                 return;
         }
 
+        // By chance, all attempts may have used a client that reaches no silo. No silo can know of that client.
+        if (_deployment.Nodes.Any(IsCutOffClient) && await row.AddAsync(through: _deployment.Silos[0]))
+            return;
         row.Report(row.Found(ApplicationRules.Alarms, $"All health checks pass, but {row.LastError}"));
     }
+
+    private bool IsCutOffClient(Node node) => node.Role == Role.Client && _deployment.Silos.All(silo =>
+        _sim.Network[node.Machine, silo.Machine].Fault != LinkFault.None
+        || _sim.Network[silo.Machine, node.Machine].Fault != LinkFault.None);
 }

@@ -34,8 +34,9 @@ internal sealed class Deployment
     public IEnumerable<string> Seeds => Silos.Select(silo => $"{silo.Address}:{SiloCluster.Port}");
 
     /// <summary>Runs code on one of the nodes that serve, as a load balancer would choose it.</summary>
-    public Task<T> CallAsync<T>(Func<IServiceProvider, Task<T>> call) =>
-        Sim.Pick([.. Nodes.Where(node => node.CallsGrains).DefaultIfEmpty(Nodes[0])]).CallAsync(call);
+    /// <param name="through">Replaces that choice.</param>
+    public Task<T> CallAsync<T>(Func<IServiceProvider, Task<T>> call, Node? through = null) =>
+        (through ?? Sim.Pick([.. Nodes.Where(node => node.CallsGrains).DefaultIfEmpty(Nodes[0])])).CallAsync(call);
 
     /// <summary>Starts new processes on all machines, and waits until they are ready.</summary>
     public async Task StartAsync()

@@ -45,15 +45,16 @@ internal sealed class Row(Deployment deployment, Findings findings, Kind kind, s
 
     private Content Expected => _incoming is (var other, _) ? Content.Or(other) : Content;
 
+    /// <param name="through">The node that calls the grain; null for any.</param>
     /// <returns>False if the call has failed.</returns>
-    public async Task<bool> AddAsync()
+    public async Task<bool> AddAsync(Node? through = null)
     {
         var (number, epoch) = (++_sent, _epoch);
         _open.Add(number);
         Content = Content with { Possible = Content.Possible.Add(number) };
         try
         {
-            var receipt = await deployment.CallAsync(services => _caller.AddAsync(services, number));
+            var receipt = await deployment.CallAsync(services => _caller.AddAsync(services, number), through);
             Sim.Detail($"{this} has added {number}: {receipt}");
             Sim.Count("acknowledged grain calls");
             _open.Remove(number);
