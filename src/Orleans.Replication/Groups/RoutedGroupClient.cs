@@ -197,7 +197,6 @@ internal sealed class RoutedGroupClient : IGroupClient
     private async ValueTask<long?> PrepareRepetitionAsync(
         IGroupClient group, Exception error, long? waitsSince, CancellationToken cancellationToken)
     {
-        // If the catalog cannot be read, the caller gets the first error.
         var refreshing = _route.Routes.RefreshAsync(cancellationToken);
         await refreshing.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (_pinned is not null)
@@ -205,12 +204,26 @@ internal sealed class RoutedGroupClient : IGroupClient
         if (Current.Name != group.Name)
             return waitsSince;
 
-        // After the catalog has set a place back, its group keeps the fence for a moment.
-        var isOutdated = RefusalCodes.Of(error) == RefusalCode.Left && refreshing.IsCompletedSuccessfully
-            && _route.Routes.View.Catalog is { Version: > 0 } catalog && !CatalogRules.Explains(catalog, error.Message);
-        if (RefusalCodes.Of(error) is not (RefusalCode.Moving or RefusalCode.Replacing) && !isOutdated)
+        var mayPass = RefusalCodes.Of(error) switch
+        {
+            RefusalCode.Moving or RefusalCode.Replacing => true,
+
+            // After the catalog has set a place back, its group keeps the fence for a moment.
+            RefusalCode.Left when refreshing.IsCompletedSuccessfully =>
+                _route.Routes.View.Catalog is { Version: > 0 } catalog && !CatalogRules.Explains(catalog, error.Message),
+
+            // Only the catalog can tell a move from a wrong setting.
+            RefusalCode.Left => refreshing.IsCanceled
+                || refreshing.Exception?.InnerException is ReplicationUnavailableException,
+            _ => false,
+        };
+        if (!mayPass)
             ExceptionDispatchInfo.Throw(error);
-        return await _route.Routes.PauseAsync(error, waitsSince, cancellationToken).ConfigureAwait(false);
+        var reason = refreshing.Exception?.InnerException is { } unread && RefusalCodes.Of(error) == RefusalCode.Left
+            ? new ReplicationUnavailableException(
+                $"Its data has left '{group.Name}', and the catalog cannot be read. Nothing was written. {unread.Message}")
+            : error;
+        return await _route.Routes.PauseAsync(reason, waitsSince, cancellationToken).ConfigureAwait(false);
     }
 
     private sealed record Target(CatalogView View, IGroupClient Client);

@@ -100,7 +100,16 @@ internal sealed class MovesWorld
 
     /// <summary>The former place refuses the call. A reading of the catalog from before the switch cannot help it.</summary>
     [Scenario]
-    public static async Task A_call_follows_a_move_although_its_silo_is_late_with_the_catalog(Simulation sim)
+    public static Task A_call_follows_a_move_although_its_silo_is_late_with_the_catalog(Simulation sim) =>
+        CallLateSiloAsync(sim, outage: null);
+
+    /// <summary>The refusal of the former place would tell a right program to change its settings.</summary>
+    [Scenario]
+    public static Task A_call_after_a_move_is_only_unavailable_while_the_catalog_cannot_be_read(Simulation sim) =>
+        CallLateSiloAsync(sim, outage: Seconds(sim.Pick(8, 40)));
+
+    /// <param name="outage">How long the silo is cut off, after the former place has refused its calls.</param>
+    private static async Task CallLateSiloAsync(Simulation sim, TimeSpan? outage)
     {
         var world = new MovesWorld(sim, silos: 3, new(Ms(1), Ms(1), Megabits: 1000, Lateness: 0));
         await world.StartAsync();
@@ -121,6 +130,14 @@ internal sealed class MovesWorld
         var reads = world._states.RequireAllAsync();
         await sim.Delay(Ms(100));
         hold.Dispose();
+        if (outage is { } length)
+        {
+            var links = sim.Network.LinksOf(late.Machine).ToList();
+            links.ForEach(link => link.Fault = LinkFault.Cut);
+            await sim.Delay(length);
+            links.ForEach(link => link.Fault = LinkFault.None);
+        }
+
         await reads;
     }
 
