@@ -334,12 +334,22 @@ internal sealed partial class ReplicationHost(
         }
 
         services.GetRequiredService<StandbyRole>().RequireAllowed();
-        await _guards!.RecordAsync(cancellationToken).ConfigureAwait(false);
-        sets.Learn(CatalogTable.ReadLocal(GetGroup(ReplicationGroups.Default)));
-        await ShardMaps.OpenAsync(GetGroup(ReplicationGroups.Default), sets, options.Value, cancellationToken).ConfigureAwait(false);
-        _shards = services.GetRequiredService<ShardReplicas>();
-        await _shards.StartAsync(cancellationToken).ConfigureAwait(false);
-        await services.GetRequiredService<Newcomer>().BeginAsync(cancellationToken).ConfigureAwait(false);
+        var main = GetGroup(ReplicationGroups.Default);
+        try
+        {
+            await _guards!.RecordAsync(cancellationToken).ConfigureAwait(false);
+            sets.Learn(CatalogTable.ReadLocal(main));
+            await ShardMaps.OpenAsync(main, sets, options.Value, cancellationToken).ConfigureAwait(false);
+            _shards = services.GetRequiredService<ShardReplicas>();
+            await _shards.StartAsync(cancellationToken).ConfigureAwait(false);
+            await services.GetRequiredService<Newcomer>().BeginAsync(cancellationToken).ConfigureAwait(false);
+        }
+        catch (GroupUnavailableException error) when (main.Role == RaftRole.Removed)
+        {
+            throw new ReplicationConfigurationException(
+                $"This silo ({PeerId}) was removed from the cluster, so it does not start. If it was added again, repeat "
+                + "the start. Otherwise, start it with an empty data folder to use the machine again.", error);
+        }
     }
 
     [LoggerMessage(Level = LogLevel.Information, Message = "Replication started: peer {PeerId}, data in {DataDirectory}, {Voters} voter(s), groups: {Groups}.")]

@@ -159,6 +159,24 @@ internal sealed class MistakesWorld
         await world._cluster.RequireServedAsync(world._silos);
     }
 
+    /// <summary>Its supervisor restarts it. It cannot read the map of the shards, and must tell the operator why.</summary>
+    [Scenario]
+    public static async Task A_removed_silo_with_shards_names_the_removal_at_its_next_start(Simulation sim)
+    {
+        var world = new MistakesWorld(sim, "restart after a removal", new() { Silos = 4, Shards = 1 }, first: 4);
+        await world.StartAsync();
+        var removed = world._silos[3];
+        sim.Require(await world._silos[0].RemoveAsync(removed), "The silo is not removed.");
+        await sim.Delay(Seconds(2));
+        removed.Machine.Kill();
+
+        await removed.StartAsync();
+
+        var namesRemoval = removed.Refusal?.Contains("was removed from the cluster", StringComparison.Ordinal) == true;
+        sim.Require(namesRemoval, $"The error of the start is '{removed.Refusal}'.");
+        await world._cluster.RequireServedAsync(world._silos[..3]);
+    }
+
     /// <summary>The map no longer lists the silo, but the shard has two voters.</summary>
     [Scenario]
     public static async Task A_silo_that_fails_in_the_middle_of_a_move_is_not_removed(Simulation sim)

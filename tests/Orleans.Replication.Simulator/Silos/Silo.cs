@@ -40,6 +40,9 @@ internal sealed class Silo(SiloCluster cluster, Machine machine) : Peer(cluster.
     /// <summary>The backup that the next start is given.</summary>
     public string? RestoreFrom { get; set; }
 
+    /// <summary>The error of the last start that was refused.</summary>
+    public string? Refusal { get; private set; }
+
     public bool IsStopping => _stopping is { IsDead: false };
 
     /// <summary>What the last process knows about the identities of the groups; nothing before the first one.</summary>
@@ -171,8 +174,10 @@ internal sealed class Silo(SiloCluster cluster, Machine machine) : Peer(cluster.
             // The next process is started by the code that has killed this one.
         }
         catch (ReplicationConfigurationException e) when (settings != SiloSettings.Right
-            || e.Message.Contains("was not restored, because", StringComparison.Ordinal))
+            || e.Message.Contains("was not restored, because", StringComparison.Ordinal)
+            || Find(ReplicationGroups.Default)?.Role == RaftRole.Removed)
         {
+            Refusal = e.Message;
             Sim.Note($"{this} is refused: {e.Message}");
             Sim.Count("refused settings");
             if (Machine.Process == process)
