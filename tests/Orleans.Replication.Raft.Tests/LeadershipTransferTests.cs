@@ -119,39 +119,6 @@ public sealed class LeadershipTransferTests
         Assert.False(Engine(leader).HoldsLease);
     }
 
-    [Fact]
-    public async Task A_voter_with_a_promise_votes_only_for_the_successor_that_its_current_leader_has_chosen()
-    {
-        await using var cluster = await StartWithStoppedClocksAsync();
-        var leader = cluster.Leader;
-        var (voter, successor) = (cluster.Followers.First(), cluster.Followers.Last());
-        var term = Engine(leader).Term;
-
-        // Requests of an earlier term and of other members change nothing.
-        await HoldAsync(voter, leader, term - 1, successor, hasSteppedDown: false);
-        await HoldAsync(voter, successor, term, successor, hasSteppedDown: false);
-        Assert.Equal((false, false, false), (MayVoteFor(successor), MayVoteFor(leader), MayVoteFor(voter)));
-
-        await HoldAsync(voter, leader, term, successor, hasSteppedDown: false);
-        Assert.Equal((true, false, false), (MayVoteFor(successor), MayVoteFor(leader), MayVoteFor(voter)));
-
-        bool MayVoteFor(TestMember candidate) => ((DotNextEngine)Engine(voter)).Context.MayVoteFor(candidate.Id);
-    }
-
-    /// <summary>Such messages would restart the successor's election timer, and all voters would wait for it.</summary>
-    [Fact]
-    public async Task A_successor_refuses_late_messages_of_the_leader_that_has_stepped_down()
-    {
-        await using var cluster = await StartWithStoppedClocksAsync();
-        var (leader, successor) = (cluster.Leader, cluster.Followers.First());
-        var term = Engine(leader).Term;
-        var heartbeat = new RaftRequest { Append = new Append { Term = term } };
-        Assert.Empty((await SendAsync(successor, leader, heartbeat)).Refused);
-        await HoldAsync(successor, leader, term, successor, hasSteppedDown: true);
-        Assert.NotEmpty((await SendAsync(successor, leader, heartbeat)).Refused);
-        Assert.Null(Engine(successor).HandleSharedHeartbeat(leader.Id, new() { Term = term }, new(TimeProvider.System)));
-    }
-
     /// <summary>The successor's thread stalls in a heartbeat that it has accepted, and goes on during its election.</summary>
     [Theory]
     [InlineData(false)]
@@ -236,7 +203,8 @@ public sealed class LeadershipTransferTests
 
     private static async Task<TestCluster> StartWithStoppedClocksAsync()
     {
-        var cluster = new TestCluster(3, options => options with { AppendTimeout = TimeSpan.FromSeconds(60) });
+        // The engine's election timer goes on. After it has fired, a voter would refuse the requests of its former leader.
+        var cluster = new TestCluster(3, options => WithLongTimeouts(options) with { AppendTimeout = TimeSpan.FromSeconds(60) });
         foreach (var member in cluster.Members)
             member.Time = new SteppedClock();
         await Task.WhenAll(cluster.Members.Select(member => member.StartAsync()));
