@@ -50,7 +50,7 @@ internal static class PointBreaks
         new("points: the log is kept on a full disk", typeof(LogRetention), nameof(LogRetention.Decide), nameof(KeepAll),
             Of(nameof(RecoveryPoints.Nearly_full_disks_keep_no_log_for_a_store_that_is_down))),
         new("points: a name is claimed unread", typeof(ForeignFiles), nameof(ForeignFiles.CheckNextAsync), nameof(IsFree),
-            "points")
+            $"{nameof(WorstDays)}.{nameof(WorstDays.An_older_disk_begins_a_new_chain)}")
         {
             Rule = PointStore.Kept,
         },
