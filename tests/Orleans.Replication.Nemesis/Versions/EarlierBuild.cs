@@ -18,6 +18,9 @@ internal sealed class EarlierBuild(string folder)
     /// <summary>The last release without recovery points.</summary>
     public const string OfVersion5 = "ad643da";
 
+    /// <summary>The last release without batched operations.</summary>
+    public const string OfVersion6 = "f860a88";
+
     private const int NoSuchCommit = 3;
 
     private static readonly string Root = Path.GetFullPath(Path.Combine(AppContext.BaseDirectory, "..", "..", "..", "..", ".."));

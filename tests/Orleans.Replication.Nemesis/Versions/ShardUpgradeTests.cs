@@ -29,6 +29,7 @@ public sealed class ShardUpgradeTests(ITestOutputHelper output)
     [InlineData(EarlierBuild.OfVersion3)]
     [InlineData(EarlierBuild.OfVersion4)]
     [InlineData(EarlierBuild.OfVersion5)]
+    [InlineData(EarlierBuild.OfVersion6)]
     [Trait("Takes", "longest")]
     public async Task An_upgrade_can_skip_releases(string commit) =>
         Assert.True(await UpgradeAsync(commit), "The cluster had the newest version from its start.");
