@@ -10,6 +10,7 @@
 // From format 4, there is also unfinished/: another cluster, with a standby, that was killed at work. See Unfinished.
 // From format 5, ruled/ is a third cluster, with indexes, expiry, a read lease and notes of members. See Ruled.
 // From format 6, offers/ is a single silo, with recovery points, more kinds of index keys, and stored defaults. See Offers.
+// From format 7, concerts/ is a killed silo, with a batched state, the Raft directory, and binary states. See Concerts.
 using System.Diagnostics;
 using System.Formats.Tar;
 using System.Globalization;
@@ -41,6 +42,10 @@ if (args is [_, _, "--die-unfinished", var unfinishedIn])
 if (args is [_, _, "--die-ruled", var ruledIn])
     await RuledWriter.WriteAndDieAsync(ruledIn, format, ports);
 #endif
+#if !FORMAT_1 && !FORMAT_2 && !FORMAT_3 && !FORMAT_4 && !FORMAT_5 && !FORMAT_6
+if (args is [_, _, "--die-concerts", var concertsIn, var concertRound])
+    await new ConcertsWriter(concertsIn, ports).WriteAndDieAsync(int.Parse(concertRound, CultureInfo.InvariantCulture));
+#endif
 
 var work = Directory.CreateTempSubdirectory("release-").FullName;
 var content = Path.Combine(work, "content");
@@ -51,6 +56,12 @@ try
 #endif
 
     const int KilledBySignal9 = 128 + 9;
+#if !FORMAT_1 && !FORMAT_2 && !FORMAT_3 && !FORMAT_4 && !FORMAT_5 && !FORMAT_6
+    await new ConcertsWriter(content, ports).FoundAsync();
+    for (var round = 1; round < Concerts.Rounds; round++)
+        await RunAsync(KilledBySignal9, typeof(Silos).Assembly.Location, args[0], tool, "--die-concerts", content, $"{round}");
+#endif
+
     var ruled = Path.Combine(content, "ruled");
     if (format >= 5)
         await RunAsync(KilledBySignal9, typeof(Silos).Assembly.Location, args[0], tool, "--die-ruled", ruled);
