@@ -46,6 +46,23 @@ public static class RaftTestClusterExtensions
         return builder;
     }
 
+    /// <summary>
+    /// Lets the silos keep their default grain directory, such as that of <c>UseRaftGrainDirectoryAsDefault()</c>. Without
+    /// this call, Orleans replaces it with a directory in memory, which has no activation lease and no fencing tokens.
+    /// </summary>
+    /// <remarks>
+    /// With the Raft directory, ordinary grains behave as in production. On a separated silo, their calls wait for a majority
+    /// or time out. The grains of a killed silo wait for about one <see cref="RaftReplicationOptions.ActivationLease"/>.
+    /// </remarks>
+    /// <param name="builder">The builder.</param>
+    /// <exception cref="NotSupportedException">This version of Orleans lacks the internal option for that.</exception>
+    public static InProcessTestClusterBuilder KeepGrainDirectory(this InProcessTestClusterBuilder builder)
+    {
+        ArgumentNullException.ThrowIfNull(builder);
+        TestClusterDirectory.TurnOff(new(NullLoggerFactory.Instance), builder.Options);
+        return builder;
+    }
+
     /// <summary>Returns the replicas of the cluster, to find their leader and to cause faults.</summary>
     /// <exception cref="InvalidOperationException"><c>AddRaftReplication()</c> was not called on the builder.</exception>
     public static TestReplicas GetReplicas(this InProcessTestCluster cluster)

@@ -59,7 +59,7 @@ public sealed partial class GrainExampleTests
 
     [Theory]
     [InlineData("new InMemoryReplicatedState<Stock>")]
-    [InlineData("new InProcessTestClusterBuilder")]
+    [InlineData("replicas.WipeDiskAsync")]
     [InlineData("new TestClusterBuilder")]
     public async Task The_tests_of_a_grain_pass(string text)
     {

@@ -88,6 +88,17 @@ public sealed class MissingPartsTests : IDisposable
     }
 
     [Fact]
+    public void A_test_cluster_refuses_to_keep_its_directory()
+    {
+        var part = NamesOf(typeof(TestClusterDirectory)).Single();
+        var options = new InProcessTestClusterBuilder(1).Options;
+
+        var error = Assert.Throws<NotSupportedException>(() => TestClusterDirectory.TurnOff(new MissingPart(part).Parts, options));
+
+        Assert.Contains(part, error.Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public void The_public_class_of_the_ADO_NET_provider_is_recognized_by_its_name() =>
         Assert.True(SharedRows.AreCommonIn((IGrainStorage)RuntimeHelpers.GetUninitializedObject(typeof(AdoNetGrainStorage))));
 

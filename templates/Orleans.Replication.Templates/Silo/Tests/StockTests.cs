@@ -22,7 +22,9 @@ public sealed class StockTests
         // Three silos in this process, with temporary folders and free ports.
         var cancellation = TestContext.Current.CancellationToken;
         var builder = new InProcessTestClusterBuilder(3).AddRaftReplication();
-        builder.ConfigureSilo((_, silo) => silo.UseRaftGrainDirectoryAsDefault());
+
+        // The directory of Program.cs. Without KeepGrainDirectory(), Orleans would replace it with one in memory.
+        builder.KeepGrainDirectory().ConfigureSilo((_, silo) => silo.UseRaftGrainDirectoryAsDefault());
         await using var cluster = builder.Build();
         await cluster.DeployAsync(cancellation);
         var apples = cluster.Client.GetGrain<IStockGrain>("apples");
