@@ -150,8 +150,8 @@ run_behaviours() {
     release="$(build/build-release.sh "$1" --pack)" || return
     feed="$release/feed" sources="$release/source"
   fi
-  mkdir "$copy" && tar -c --exclude bin --exclude obj global.json Directory.*.props build/Tests.props tests/Shared "tests/$name" |
-    tar -x -C "$copy" && cd "$copy" || return
+  mkdir "$copy" && tar -c --exclude bin --exclude obj global.json Directory.*.props build/Tests.props "tests/$name" \
+    tests/Orleans.Replication.TestSupport/Startup | tar -x -C "$copy" && cd "$copy" || return
   use_packages "$feed" . && build_against "$feed" "tests/$name" -p:Baseline="$2" || return
   # The exit code 1 means that a behaviour has failed, and the comparison reports that. A release has rare faults that can
   # no longer be corrected, so it gets a second run. The checkout does not.

@@ -196,7 +196,7 @@ public sealed class ConnectionFactoryTests : IAsyncLifetime
         for (var i = 0; i < 5; i++)
             contexts.Add(await _factory.ConnectAsync(new PeerEndPoint(_server.PeerId)));
 
-        await Eventually.TrueAsync(() => contexts.Count(context => context.ConnectionClosed.IsCancellationRequested) == 1, "one of five is reset");
+        await Eventually.HoldsAsync(() => contexts.Count(context => context.ConnectionClosed.IsCancellationRequested) == 1, "one of five is reset");
         foreach (var context in contexts)
             await context.DisposeAsync();
     }

@@ -42,7 +42,7 @@ public sealed class TelemetryTests : IAsyncDisposable
             await using var stream = await client.NewStreamAsync(server.PeerId, TestHost.Echo).InTimeAsync("a stream opens");
             await stream.Output.WriteAsync(new byte[10_000]);
             await stream.Input.ReadExactlyAsync(10_000);
-            await Eventually.TrueAsync(() => Sum("libp2p.round_trip") > 0, "a ping is answered");
+            await Eventually.HoldsAsync(() => Sum("libp2p.round_trip") > 0, "a ping is answered");
 
             Assert.Equal(1, Sum("libp2p.connections", "direction=outbound", "security=/noise"));
             Assert.Equal(1, Sum("libp2p.dials", "outcome=connected"));
@@ -50,10 +50,10 @@ public sealed class TelemetryTests : IAsyncDisposable
             Assert.True(Sum("libp2p.handshake.duration", "security=/noise") > 0);
 
             // What was sent is counted when the send has ended, which the echo may overtake.
-            await Eventually.TrueAsync(() => Observe("libp2p.bytes", "direction=sent") is >= 10_000 and < 1_000_000, "the bytes sent are counted");
-            await Eventually.TrueAsync(() => Observe("libp2p.bytes", "direction=received") is >= 10_000 and < 1_000_000, "the bytes received are counted");
+            await Eventually.HoldsAsync(() => Observe("libp2p.bytes", "direction=sent") is >= 10_000 and < 1_000_000, "the bytes sent are counted");
+            await Eventually.HoldsAsync(() => Observe("libp2p.bytes", "direction=received") is >= 10_000 and < 1_000_000, "the bytes received are counted");
             stream.Reset(7);
-            await Eventually.TrueAsync(() => Sum("libp2p.stream.resets", "by=local", "code=7") == 1, "the reset is counted");
+            await Eventually.HoldsAsync(() => Sum("libp2p.stream.resets", "by=local", "code=7") == 1, "the reset is counted");
         }
 
         Assert.Equal(0, Sum("libp2p.connections"));
@@ -96,7 +96,7 @@ public sealed class TelemetryTests : IAsyncDisposable
         await client.ConnectAsync(server.PeerId).InTimeAsync("they connect");
 
         var peer = server.PeerId.ToString();
-        await Eventually.TrueAsync(() => ended.Any(activity => IsOf(activity, "libp2p.dial", peer)), "the dial has ended");
+        await Eventually.HoldsAsync(() => ended.Any(activity => IsOf(activity, "libp2p.dial", peer)), "the dial has ended");
         var dial = ended.Single(activity => IsOf(activity, "libp2p.dial", peer));
         var upgrade = ended.Single(activity => IsOf(activity, "libp2p.upgrade", peer));
         Assert.Equal(dial.Id, upgrade.ParentId);
@@ -109,7 +109,7 @@ public sealed class TelemetryTests : IAsyncDisposable
         await using var relay = await TestHost.StartAsync(options => options.RelayServer = new());
         var circuit = relay.AddressOf().Encapsulate(Multiaddr.Parse("/p2p-circuit"));
         await using var home = await TestHost.StartAsync(options => options.ListenAddresses.Add(circuit));
-        await Eventually.TrueAsync(() => home.ListenAddresses.Count > 0, "the relay has a reservation");
+        await Eventually.HoldsAsync(() => home.ListenAddresses.Count > 0, "the relay has a reservation");
         await using var client = await StartMeasuredAsync();
 
         await client.ConnectAsync(circuit.WithPeerId(home.PeerId)).InTimeAsync("the peer is dialled through the relay");

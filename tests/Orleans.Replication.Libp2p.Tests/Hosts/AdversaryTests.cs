@@ -38,9 +38,9 @@ public sealed class AdversaryTests
 
         Assert.IsAssignableFrom<ConnectionResetException>(error);
         Assert.True(received.Length < sent.Length && received.AsSpan().SequenceEqual(sent.AsSpan(0, received.Length)), "What arrived is a part of what was sent.");
-        await Eventually.TrueAsync(() => client.Connections.Count == 0, "the connection is gone");
+        await Eventually.HoldsAsync(() => client.Connections.Count == 0, "the connection is gone");
         proxy.Cut();
-        await Eventually.TrueAsync(() => server.Connections.Count == 0, "and at the other end too");
+        await Eventually.HoldsAsync(() => server.Connections.Count == 0, "and at the other end too");
     }
 
     [Theory]
@@ -63,7 +63,7 @@ public sealed class AdversaryTests
                 Assert.IsType<DialFailedException>(error);
         }
 
-        await Eventually.TrueAsync(() => client.Connections.Count == 0 && server.Connections.Count == 0, "no connection is left");
+        await Eventually.HoldsAsync(() => client.Connections.Count == 0 && server.Connections.Count == 0, "no connection is left");
         client.Knows(server);
         await client.PingAsync(server.PeerId).InTimeAsync("the host still serves");
     }
@@ -110,7 +110,7 @@ public sealed class AdversaryTests
             (options.InitialReconnectDelay, options.MaxReconnectDelay) = (TimeSpan.FromMilliseconds(20), TimeSpan.FromMilliseconds(100)));
         member.KeepConnected(server.PeerId, server.ListenAddresses);
 
-        await Eventually.TrueAsync(() => member.IsConnected(server.PeerId), "a member gets in although no silent one times out");
+        await Eventually.HoldsAsync(() => member.IsConnected(server.PeerId), "a member gets in although no silent one times out");
         await member.PingAsync(server.PeerId).InTimeAsync("the member is served");
         memory.Report(Sockets, "silent sockets");
         flood.ForEach(socket => socket.Dispose());

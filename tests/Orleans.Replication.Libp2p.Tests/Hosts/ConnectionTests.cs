@@ -20,7 +20,7 @@ public sealed class ConnectionTests
         Assert.Equal(ConnectionDirection.Outbound, connection.Direction);
         Assert.Equal(server.ListenAddresses[0], connection.RemoteAddress);
         Assert.True(client.IsConnected(server.PeerId));
-        await Eventually.TrueAsync(() => server.IsConnected(client.PeerId), "the server knows the client");
+        await Eventually.HoldsAsync(() => server.IsConnected(client.PeerId), "the server knows the client");
     }
 
     [Fact]
@@ -100,7 +100,7 @@ public sealed class ConnectionTests
             first.KeepConnected(second.PeerId, second.ListenAddresses);
             second.KeepConnected(first.PeerId, first.ListenAddresses);
 
-            await Eventually.TrueAsync(() => first.IsConnected(second.PeerId) && second.IsConnected(first.PeerId), "both are connected");
+            await Eventually.HoldsAsync(() => first.IsConnected(second.PeerId) && second.IsConnected(first.PeerId), "both are connected");
             await first.PingAsync(second.PeerId).InTimeAsync("a ping there");
             await second.PingAsync(first.PeerId).InTimeAsync("a ping back");
         }
@@ -122,10 +122,10 @@ public sealed class ConnectionTests
         for (var i = 0; i < 3; i++)
         {
             await using var server = await StartServerAsync();
-            await Eventually.TrueAsync(() => client.IsConnected(identity.PeerId), "the peer is connected by itself");
+            await Eventually.HoldsAsync(() => client.IsConnected(identity.PeerId), "the peer is connected by itself");
             await client.PingAsync(identity.PeerId).InTimeAsync("the connection works");
             await server.StopAsync();
-            await Eventually.TrueAsync(() => !client.IsConnected(identity.PeerId), "the loss is noticed");
+            await Eventually.HoldsAsync(() => !client.IsConnected(identity.PeerId), "the loss is noticed");
         }
     }
 
@@ -143,7 +143,7 @@ public sealed class ConnectionTests
 
         client.KeepConnected(server.PeerId, server.ListenAddresses);
 
-        await Eventually.TrueAsync(() => client.IsConnected(server.PeerId), "the new address is dialled");
+        await Eventually.HoldsAsync(() => client.IsConnected(server.PeerId), "the new address is dialled");
     }
 
     [Fact]
@@ -152,11 +152,11 @@ public sealed class ConnectionTests
         await using var server = await TestHost.StartAsync();
         await using var client = await TestHost.StartAsync();
         client.KeepConnected(server.PeerId, server.ListenAddresses);
-        await Eventually.TrueAsync(() => client.IsConnected(server.PeerId), "the peer is connected");
+        await Eventually.HoldsAsync(() => client.IsConnected(server.PeerId), "the peer is connected");
         var first = client.Connections.Single();
 
         await client.DisconnectAsync(server.PeerId).InTimeAsync("the connection is closed");
-        await Eventually.TrueAsync(() => client.Connections is [var again] && again != first, "a new connection is there");
+        await Eventually.HoldsAsync(() => client.Connections is [var again] && again != first, "a new connection is there");
 
         Assert.True(client.StopKeepingConnected(server.PeerId));
         await client.DisconnectAsync(server.PeerId).InTimeAsync("the connection is closed");
@@ -180,7 +180,7 @@ public sealed class ConnectionTests
         await client.ConnectAsync(server.PeerId);
         await server.StopAsync();
 
-        await Eventually.TrueAsync(() => events.Count == 4, "four events are raised");
+        await Eventually.HoldsAsync(() => events.Count == 4, "four events are raised");
         Assert.Equal([$"+{server.PeerId}", $"-{server.PeerId}", $"+{server.PeerId}", $"-{server.PeerId}"], events);
     }
 
@@ -198,10 +198,10 @@ public sealed class ConnectionTests
         await stream.WaitForNegotiationAsync().InTimeAsync("the stream is open");
         await idle.ConnectAsync(server.PeerId);
 
-        await Eventually.TrueAsync(() => !idle.IsConnected(server.PeerId), "the idle connection is closed");
+        await Eventually.HoldsAsync(() => !idle.IsConnected(server.PeerId), "the idle connection is closed");
         Assert.True(busy.IsConnected(server.PeerId));
         await stream.DisposeAsync();
-        await Eventually.TrueAsync(() => !busy.IsConnected(server.PeerId), "the other follows once its stream is gone");
+        await Eventually.HoldsAsync(() => !busy.IsConnected(server.PeerId), "the other follows once its stream is gone");
     }
 
     [Fact]

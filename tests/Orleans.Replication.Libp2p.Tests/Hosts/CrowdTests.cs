@@ -21,13 +21,13 @@ public sealed class CrowdTests
         using var leave = new CancellationTokenSource();
         using var arrived = new CountdownEvent(64);
         var flood = Enumerable.Range(0, 64).Select(_ => Task.Run(() => StayAsync(target!, arrived, leave.Token))).ToArray();
-        await Eventually.TrueAsync(() => arrived.IsSet, "all idle sockets were connected once");
+        await Eventually.HoldsAsync(() => arrived.IsSet, "all idle sockets were connected once");
 
         for (var i = 0; i < 3; i++)
         {
             await using var client = await TestHost.StartAsync(options => (options.InitialReconnectDelay, options.MaxReconnectDelay) = (TimeSpan.FromMilliseconds(20), TimeSpan.FromMilliseconds(20)));
             client.KeepConnected(server.PeerId, server.ListenAddresses);
-            await Eventually.TrueAsync(() => client.IsConnected(server.PeerId), "a peer with a key connects");
+            await Eventually.HoldsAsync(() => client.IsConnected(server.PeerId), "a peer with a key connects");
             await client.PingAsync(server.PeerId).InTimeAsync("it is served");
         }
 
@@ -56,7 +56,7 @@ public sealed class CrowdTests
         await busy.PingAsync(server.PeerId).InTimeAsync("the other peer is served again");
 
         await newcomer.PingAsync(server.PeerId).InTimeAsync("the third peer takes the place of the silent one");
-        await Eventually.TrueAsync(
+        await Eventually.HoldsAsync(
             () => !silent.IsConnected(server.PeerId) && server.Connections.All(connection => connection.RemotePeer != silent.PeerId),
             "the silent peer is disconnected at both ends");
         Assert.True(busy.IsConnected(server.PeerId));
@@ -79,7 +79,7 @@ public sealed class CrowdTests
             time.Advance(ConnectionTable.IdleAfter);
         }
 
-        await Eventually.TrueAsync(() => !clients[1].IsConnected(server.PeerId), "the oldest connection of the peer is closed");
+        await Eventually.HoldsAsync(() => !clients[1].IsConnected(server.PeerId), "the oldest connection of the peer is closed");
         Assert.All([clients[0], clients[2], clients[3]], client => Assert.True(client.IsConnected(server.PeerId)));
         foreach (var client in clients)
             await client.DisposeAsync();
@@ -96,7 +96,7 @@ public sealed class CrowdTests
         client.AddressBook.Set(other.PeerId, otherProxy.Address);
         await client.PingAsync(other.PeerId).InTimeAsync("a peer that is not kept is connected");
         client.KeepConnected(server.PeerId, proxy.Address);
-        await Eventually.TrueAsync(() => client.IsConnected(server.PeerId), "a kept peer is connected");
+        await Eventually.HoldsAsync(() => client.IsConnected(server.PeerId), "a kept peer is connected");
         await using var stream = await client.NewStreamAsync(server.PeerId, TestHost.Echo);
         await stream.WaitForNegotiationAsync().InTimeAsync("it serves a stream");
         var waiting = stream.Input.ReadAsync().AsTask();
@@ -105,7 +105,7 @@ public sealed class CrowdTests
             (link.Forth.Fault, link.Back.Fault) = (LinkFault.Hold, LinkFault.Hold);
 
         await Assert.ThrowsAnyAsync<IOException>(() => waiting.InTimeAsync("what waits for the kept peer fails"));
-        await Eventually.TrueAsync(() => !client.IsConnected(server.PeerId), "its connection is forgotten, just after its streams have failed");
+        await Eventually.HoldsAsync(() => !client.IsConnected(server.PeerId), "its connection is forgotten, just after its streams have failed");
         Assert.True(client.IsConnected(other.PeerId), "The other peer has the time that all peers have.");
     }
 

@@ -89,7 +89,7 @@ public sealed class DialTests
         client.Knows(server);
 
         var connection = await client.ConnectAsync(server.PeerId).InTimeAsync("the dial ends");
-        await Eventually.TrueAsync(() => server.Connections.Count == 1 && client.Connections.Count == 1, "the others are given up");
+        await Eventually.HoldsAsync(() => server.Connections.Count == 1 && client.Connections.Count == 1, "the others are given up");
 
         Assert.Equal([connection], client.Connections);
         await client.PingAsync(server.PeerId).InTimeAsync("the connection works");
@@ -156,7 +156,7 @@ public sealed class DialTests
         (toSecond.Forth.Fault, toFirst.Forth.Fault) = (LinkFault.None, LinkFault.None); // Neither has heard of the other's dial.
         await Task.WhenAll(dials).InTimeAsync("both dials end");
 
-        await Eventually.TrueAsync(() => first.Connections.Count == 1 && second.Connections.Count == 1, "one connection remains");
+        await Eventually.HoldsAsync(() => first.Connections.Count == 1 && second.Connections.Count == 1, "one connection remains");
         var greater = first.PeerId > second.PeerId ? first : second;
         Assert.Equal(ConnectionDirection.Outbound, greater.Connections.Single().Direction);
         await first.PingAsync(second.PeerId).InTimeAsync("a ping there");
@@ -184,7 +184,7 @@ public sealed class DialTests
         await EchoAsync(stream);
 
         await stream.DisposeAsync();
-        await Eventually.TrueAsync(() => smaller.Connections.Count == 1 && greater.Connections.Count == 1, "it is closed once it is unused");
+        await Eventually.HoldsAsync(() => smaller.Connections.Count == 1 && greater.Connections.Count == 1, "it is closed once it is unused");
         await EchoAsync(next);
     }
 
@@ -210,14 +210,14 @@ public sealed class DialTests
         });
         await using var proxy = FaultProxy.Start(server.ListenAddresses[0]);
         client.KeepConnected(server.PeerId, proxy.Address);
-        await Eventually.TrueAsync(() => client.IsConnected(server.PeerId), "they are connected");
+        await Eventually.HoldsAsync(() => client.IsConnected(server.PeerId), "they are connected");
         var lost = client.Connections.Single();
 
         (proxy.Forth.Fault, proxy.Back.Fault) = (forth, back);
         await Eventually.CancelledAsync("the silence is noticed", lost.Closed);
         (proxy.Forth.Fault, proxy.Back.Fault) = (LinkFault.None, LinkFault.None);
 
-        await Eventually.TrueAsync(() => client.Connections.Any(connection => connection != lost && !connection.Closed.IsCancellationRequested), "a new connection is there");
+        await Eventually.HoldsAsync(() => client.Connections.Any(connection => connection != lost && !connection.Closed.IsCancellationRequested), "a new connection is there");
     }
 
     [Fact]

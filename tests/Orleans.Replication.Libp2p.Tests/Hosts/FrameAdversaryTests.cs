@@ -156,7 +156,7 @@ public sealed class FrameAdversaryTests : IAsyncLifetime
 
     private async Task OnlyTheBystanderIsLeftAsync()
     {
-        await Eventually.TrueAsync(() => _server.Connections.Count == 1, "the connections of the one that breaks the rules are gone");
+        await Eventually.HoldsAsync(() => _server.Connections.Count == 1, "the connections of the one that breaks the rules are gone");
         await EchoAsync();
     }
 

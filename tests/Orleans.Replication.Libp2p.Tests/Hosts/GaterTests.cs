@@ -37,7 +37,7 @@ public sealed class GaterTests
         await Assert.ThrowsAsync<PeerNotAllowedException>(() => client.ConnectAsync(server.PeerId).InTimeAsync("the dial is refused"));
 
         Assert.Empty(client.Connections);
-        await Eventually.TrueAsync(() => server.Connections.Count == 0, "nothing is left at the other end");
+        await Eventually.HoldsAsync(() => server.Connections.Count == 0, "nothing is left at the other end");
     }
 
     [Theory]

@@ -59,7 +59,7 @@ public sealed class IdentifyTests
         Assert.Equal(client.ListenAddresses, server.AddressBook.Get(client.PeerId));
 
         await client.DisposeAsync();
-        await Eventually.TrueAsync(() => server.AddressBook.Get(client.PeerId).Count == 0, "nothing is left behind by a stranger");
+        await Eventually.HoldsAsync(() => server.AddressBook.Get(client.PeerId).Count == 0, "nothing is left behind by a stranger");
     }
 
     [Fact]
@@ -76,10 +76,10 @@ public sealed class IdentifyTests
         await using var moved = await TestHost.StartAsync(options => options.Identity = identity);
         moved.Knows(server);
         await moved.ConnectAsync(server.PeerId).InTimeAsync("the peer announces itself from its new address");
-        await Eventually.TrueAsync(() => server.AddressBook.Get(identity.PeerId).Count == 2, "its new address is learned");
+        await Eventually.HoldsAsync(() => server.AddressBook.Get(identity.PeerId).Count == 2, "its new address is learned");
         await moved.DisconnectAsync(server.PeerId).InTimeAsync("the connection is closed");
 
-        await Eventually.TrueAsync(
+        await Eventually.HoldsAsync(
             () => server.Connections is [{ Direction: ConnectionDirection.Outbound }], "the server has dialled the new address");
     }
 
@@ -93,10 +93,10 @@ public sealed class IdentifyTests
         Assert.DoesNotContain(Late, told.RemoteInformation!.Protocols);
 
         server.SetStreamHandler(Late, TestHost.EchoAsync);
-        await Eventually.TrueAsync(() => told.RemoteInformation!.Protocols.Contains(Late), "the client is told of the new protocol");
+        await Eventually.HoldsAsync(() => told.RemoteInformation!.Protocols.Contains(Late), "the client is told of the new protocol");
 
         Assert.True(server.RemoveStreamHandler(TestHost.Echo));
-        await Eventually.TrueAsync(() => !told.RemoteInformation!.Protocols.Contains(TestHost.Echo), "the client is told of the end of the other");
+        await Eventually.HoldsAsync(() => !told.RemoteInformation!.Protocols.Contains(TestHost.Echo), "the client is told of the end of the other");
         Assert.Equal("orleans-replication", told.RemoteInformation!.AgentVersion);
     }
 
@@ -113,8 +113,8 @@ public sealed class IdentifyTests
 
         server.SetStreamHandler(Late, TestHost.EchoAsync, new StreamHandlerOptions { AllowPeer = peer => peer == member.PeerId });
 
-        await Eventually.TrueAsync(() => member.Connections.Single().RemoteInformation!.Protocols.Contains(Late), "the member is told");
-        await Eventually.TrueAsync(() => Volatile.Read(ref strangersPushes) > 0, "the stranger is told something");
+        await Eventually.HoldsAsync(() => member.Connections.Single().RemoteInformation!.Protocols.Contains(Late), "the member is told");
+        await Eventually.HoldsAsync(() => Volatile.Read(ref strangersPushes) > 0, "the stranger is told something");
         Assert.DoesNotContain(Late, stranger.Connections.Single().RemoteInformation!.Protocols);
     }
 
@@ -137,7 +137,7 @@ public sealed class IdentifyTests
         server.SetStreamHandler(Late, TestHost.EchoAsync);
 
         await taken.Task.InTimeAsync("the deaf peer has the push");
-        await Eventually.TrueAsync(() => client.Connections.Single().RemoteInformation!.Protocols.Contains(Late), "the other is told all the same");
+        await Eventually.HoldsAsync(() => client.Connections.Single().RemoteInformation!.Protocols.Contains(Late), "the other is told all the same");
     }
 
     [Fact]
@@ -162,7 +162,7 @@ public sealed class IdentifyTests
         server.PeerIdentified += identified.Enqueue;
         client.Knows(server);
         await client.ConnectAsync(server.PeerId).InTimeAsync("the client connects");
-        await Eventually.TrueAsync(
+        await Eventually.HoldsAsync(
             () => identified.Contains(client.PeerId) && identified.Contains(server.PeerId), "both ends have described themselves");
     }
 }

@@ -50,7 +50,7 @@ public sealed class LifetimeTests
         Assert.True(handlerEnded.Task.IsCompleted);
         Assert.Equal(0, server.BackgroundTaskCount);
         Assert.Empty(server.Connections);
-        await Eventually.TrueAsync(() => !client.IsConnected(server.PeerId), "the client hears of it");
+        await Eventually.HoldsAsync(() => !client.IsConnected(server.PeerId), "the client hears of it");
     }
 
     [Fact]
@@ -80,7 +80,7 @@ public sealed class LifetimeTests
             first.KeepConnected(second.PeerId, second.ListenAddresses);
             second.KeepConnected(first.PeerId, first.ListenAddresses);
             if (i % 2 == 0)
-                await Eventually.TrueAsync(() => first.IsConnected(second.PeerId), "they are connected");
+                await Eventually.HoldsAsync(() => first.IsConnected(second.PeerId), "they are connected");
 
             await Task.WhenAll(first.StopAsync(), second.StopAsync()).InTimeAsync("both stop");
 

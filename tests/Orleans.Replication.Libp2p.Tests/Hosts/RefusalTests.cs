@@ -51,7 +51,7 @@ public sealed class RefusalTests
         await stream.WaitForNegotiationAsync().InTimeAsync("the member is served");
 
         members.Remove(client.PeerId);
-        await Eventually.TrueAsync(() => !client.IsConnected(server.PeerId) && server.Connections.Count == 0, "the former member is disconnected");
+        await Eventually.HoldsAsync(() => !client.IsConnected(server.PeerId) && server.Connections.Count == 0, "the former member is disconnected");
         await Assert.ThrowsAnyAsync<ConnectionResetException>(() => stream.Input.ReadAsync().InTimeAsync("its stream ends"));
     }
 
@@ -71,7 +71,7 @@ public sealed class RefusalTests
         await member.PingAsync(server.PeerId).InTimeAsync("the kept peer connects");
 
         await first.DisposeAsync();
-        await Eventually.TrueAsync(() => server.Connections.Count == 1, "the first is gone");
+        await Eventually.HoldsAsync(() => server.Connections.Count == 1, "the first is gone");
         await second.PingAsync(server.PeerId).InTimeAsync("the second takes its place");
     }
 

@@ -83,7 +83,7 @@ public sealed class SecurityTests
 
         Assert.Equal((wanted.PeerId, impostor.PeerId), (error.Expected, error.Actual));
         Assert.Empty(client.Connections);
-        await Eventually.TrueAsync(() => impostor.Connections.Count == 0, "the impostor has no connection");
+        await Eventually.HoldsAsync(() => impostor.Connections.Count == 0, "the impostor has no connection");
     }
 
     [Fact]

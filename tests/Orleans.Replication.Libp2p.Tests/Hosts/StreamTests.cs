@@ -181,7 +181,7 @@ public sealed class StreamTests
         await Assert.ThrowsAsync<StreamResetException>(() => refused.Input.ReadAsync().InTimeAsync("the stream beyond the limit is reset"));
 
         await streams[0].DisposeAsync();
-        await Eventually.TrueAsync(() => TryEchoAsync(client, server).GetAwaiter().GetResult(), "a stream ends and makes room for another");
+        await Eventually.HoldsAsync(() => TryEchoAsync(client, server).GetAwaiter().GetResult(), "a stream ends and makes room for another");
         await streams[1].DisposeAsync();
     }
 

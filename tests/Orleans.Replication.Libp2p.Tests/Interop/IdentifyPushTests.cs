@@ -26,12 +26,12 @@ public sealed class IdentifyPushTests(JsPeer js) : IAsyncLifetime
     {
         var late = new ProtocolId($"/js/late/{Guid.NewGuid()}"); // The node is shared and goes on serving it.
         await _host.ConnectAsync(js.Address).InTimeAsync("js is dialled");
-        await Eventually.TrueAsync(() => _host.Connections[0].RemoteInformation is not null, "js has described itself");
+        await Eventually.HoldsAsync(() => _host.Connections[0].RemoteInformation is not null, "js has described itself");
         Assert.DoesNotContain(late, _host.Connections[0].RemoteInformation!.Protocols);
 
         await js.DoAsync("push", _host.AddressOf(), new JsonObject { ["protocol"] = late.Value });
 
-        await Eventually.TrueAsync(
+        await Eventually.HoldsAsync(
             () => _host.Connections.Any(connection => connection.RemoteInformation?.Protocols.Contains(late) == true), "js has told of its new protocol");
     }
 

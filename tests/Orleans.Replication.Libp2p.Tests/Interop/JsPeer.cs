@@ -98,7 +98,7 @@ public sealed class JsPeer : IAsyncLifetime
     internal async Task<JsonNode> ReportAsync(string happened, string protocol)
     {
         JsonNode? found = null;
-        await Eventually.TrueAsync(
+        await Eventually.HoldsAsync(
             () =>
             {
                 lock (_events)

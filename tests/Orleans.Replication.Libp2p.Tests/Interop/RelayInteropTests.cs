@@ -46,7 +46,7 @@ public sealed class RelayInteropTests(JsPeer js) : IAsyncLifetime
 
         var connection = await client.ConnectAsync(target.AddressOf()).InTimeAsync("js connects the two hosts");
         Assert.Equal(128 * 1024, connection.RelayLimits?.Bytes);
-        await Eventually.TrueAsync(() => target.IsConnected(client.PeerId), "the target has accepted the connection");
+        await Eventually.HoldsAsync(() => target.IsConnected(client.PeerId), "the target has accepted the connection");
         Assert.Equal(128 * 1024, target.Connections.Single(c => c.RemotePeer == client.PeerId).RelayLimits?.Bytes);
         await Assert.ThrowsAnyAsync<IOException>(() => EchoAsync(client, target.PeerId, 1_000_000));
         await Eventually.CancelledAsync("js ends the connection at its limit", connection.Closed);
@@ -98,7 +98,7 @@ public sealed class RelayInteropTests(JsPeer js) : IAsyncLifetime
     {
         var address = relay.Encapsulate(Circuit);
         var host = await StartAsync(options => options.ListenAddresses.Add(address));
-        await Eventually.TrueAsync(() => host.ListenAddresses.Contains(address), "the relay has a reservation");
+        await Eventually.HoldsAsync(() => host.ListenAddresses.Contains(address), "the relay has a reservation");
         return host;
     }
 

@@ -31,7 +31,7 @@ public sealed class ServesJsLibp2pTests(JsPeer js) : IAsyncLifetime
         Assert.Equal("/noise", connection["encryption"]!.GetValue<string>());
         Assert.Equal("/yamux/1.0.0", connection["multiplexer"]!.GetValue<string>());
         Assert.Equal(_host.PeerId.ToString(), connection["remotePeer"]!.GetValue<string>());
-        await Eventually.TrueAsync(() => _host.Connections.Any(c => c.RemotePeer == js.PeerId), "this host knows js by its proven id");
+        await Eventually.HoldsAsync(() => _host.Connections.Any(c => c.RemotePeer == js.PeerId), "this host knows js by its proven id");
     }
 
     [Fact]
@@ -144,7 +144,7 @@ public sealed class ServesJsLibp2pTests(JsPeer js) : IAsyncLifetime
         var error = await Assert.ThrowsAsync<JsPeerException>(() => js.DoAsync("connect", _host.ListenAddresses[0].WithPeerId(other.PeerId)));
 
         Assert.Contains("does not match expected", error.Message, StringComparison.Ordinal);
-        await Eventually.TrueAsync(() => _host.Connections.Count == 0, "the connection that js gave up is gone");
+        await Eventually.HoldsAsync(() => _host.Connections.Count == 0, "the connection that js gave up is gone");
     }
 
     [Fact]

@@ -46,7 +46,7 @@ public sealed class HolePunchingTests : IAsyncLifetime
             var target = await StartBehindRelayAsync(AnnounceOnlyTheRelay);
 
             await client.ConnectAsync(RelayedAddressOf(target)).InTimeAsync("the peer is dialled through the relay");
-            await Eventually.TrueAsync(
+            await Eventually.HoldsAsync(
                 () => client.Connections.Any(c => c.RemotePeer == target.PeerId && !c.IsRelayed), "a hole is punched");
             pairs.Add((client, target));
         }
@@ -80,7 +80,7 @@ public sealed class HolePunchingTests : IAsyncLifetime
         var target = await StartBehindRelayAsync(AnnounceOnlyTheRelay);
 
         var connection = await client.ConnectAsync(RelayedAddressOf(target)).InTimeAsync("the peer is dialled through the relay");
-        await Eventually.TrueAsync(() => connection.RemoteInformation is not null, "the peer has described itself");
+        await Eventually.HoldsAsync(() => connection.RemoteInformation is not null, "the peer has described itself");
         await client.PingAsync(target.PeerId).InTimeAsync("the connection works");
 
         Assert.True(client.Connections.Single(c => c.RemotePeer == target.PeerId).IsRelayed);
@@ -94,17 +94,17 @@ public sealed class HolePunchingTests : IAsyncLifetime
         var target = await StartBehindRelayAsync(Configure);
         await client.ConnectAsync(RelayedAddressOf(target)).InTimeAsync("the peer is dialled through the relay");
         await using var stream = await client.NewStreamAsync(target.PeerId, TestHost.Echo).InTimeAsync("a stream opens");
-        await Eventually.TrueAsync(() => gater.Refused >= 2, "an attempt has failed");
+        await Eventually.HoldsAsync(() => gater.Refused >= 2, "an attempt has failed");
         Assert.Equal([target.PeerId], client.RelayedPeers);
 
         gater.AreAllowed = true;
-        await Eventually.TrueAsync(() => !client.RelayedPeers.Any() && !target.RelayedPeers.Any(), "a later attempt succeeds");
+        await Eventually.HoldsAsync(() => !client.RelayedPeers.Any() && !target.RelayedPeers.Any(), "a later attempt succeeds");
 
         // Both sides dial, so there may be two.
         foreach (var direct in client.Connections.Where(c => c.RemotePeer == target.PeerId && !c.IsRelayed).ToList())
             await direct.CloseAsync().InTimeAsync("it closes");
 
-        await Eventually.TrueAsync(() => !client.RelayedPeers.Any() && !target.RelayedPeers.Any(), "there is a direct connection again");
+        await Eventually.HoldsAsync(() => !client.RelayedPeers.Any() && !target.RelayedPeers.Any(), "there is a direct connection again");
         await stream.Output.WriteAsync("hello"u8.ToArray());
         Assert.Equal("hello"u8.ToArray(), await stream.Input.ReadExactlyAsync(5));
 
@@ -156,7 +156,7 @@ public sealed class HolePunchingTests : IAsyncLifetime
 
         earlier.Close(timeout: 0);
 
-        await Eventually.TrueAsync(() => target.ObservedAddresses.Contains(target.ListenAddresses[0]), "the relay reports the listen port");
+        await Eventually.HoldsAsync(() => target.ObservedAddresses.Contains(target.ListenAddresses[0]), "the relay reports the listen port");
     }
 
     [Theory]
@@ -184,7 +184,7 @@ public sealed class HolePunchingTests : IAsyncLifetime
     {
         // The two peers do not see the end of the relayed connection at the same moment. After a hole was punched,
         // there may be a second direct connection. A stream must not open on it while the other peer closes it.
-        await Eventually.TrueAsync(() => IsOnlyDirect(client, target) && IsOnlyDirect(target, client), "only a direct connection remains on both peers");
+        await Eventually.HoldsAsync(() => IsOnlyDirect(client, target) && IsOnlyDirect(target, client), "only a direct connection remains on both peers");
         await using var stream = await client.NewStreamAsync(target.PeerId, TestHost.Echo).InTimeAsync("a stream opens");
         await stream.Output.WriteAsync("hello"u8.ToArray());
         Assert.Equal("hello"u8.ToArray(), await stream.Input.ReadExactlyAsync(5));
@@ -206,8 +206,8 @@ public sealed class HolePunchingTests : IAsyncLifetime
             options.ListenAddresses.Add(Multiaddr.Parse($"/ip4/127.0.0.1/tcp/{port}"));
             options.ListenAddresses.Add(_relay.AddressOf().Encapsulate(Circuit));
         });
-        await Eventually.TrueAsync(() => host.ListenAddresses.Count > 1, "the relay has a reservation");
-        await Eventually.TrueAsync(() => host.ObservedAddresses.Count > 0, "the relay has reported the address of the host");
+        await Eventually.HoldsAsync(() => host.ListenAddresses.Count > 1, "the relay has a reservation");
+        await Eventually.HoldsAsync(() => host.ObservedAddresses.Count > 0, "the relay has reported the address of the host");
         return host;
     }
 

@@ -74,7 +74,7 @@ public sealed class RelayRefusalTests : IAsyncLifetime
         var isGone = new TaskCompletionSource();
         _relay.PeerDisconnected += _ => isGone.TrySetResult();
         await others[0].DisconnectAsync(_relay.PeerId).InTimeAsync("a peer disconnects");
-        await Eventually.TrueAsync(() => isGone.Task.IsCompleted, "the relay has removed the connection");
+        await Eventually.HoldsAsync(() => isGone.Task.IsCompleted, "the relay has removed the connection");
 
         Assert.Equal(RelayStatus.Ok, await ReserveAsync(others[2]));
     }
@@ -88,7 +88,7 @@ public sealed class RelayRefusalTests : IAsyncLifetime
         Assert.Equal(RelayStatus.ResourceLimitExceeded, await AskAsync(Connect(target.PeerId)));
         open[0].Reset();
 
-        await Eventually.TrueAsync(() => AskAsync(Connect(target.PeerId)).GetAwaiter().GetResult() == RelayStatus.Ok, "the ended connection no longer counts");
+        await Eventually.HoldsAsync(() => AskAsync(Connect(target.PeerId)).GetAwaiter().GetResult() == RelayStatus.Ok, "the ended connection no longer counts");
         open[1].Reset();
     }
 
@@ -138,7 +138,7 @@ public sealed class RelayRefusalTests : IAsyncLifetime
 
         memory.Report(Streams, "requests of random bytes");
         Assert.InRange(memory.PeakGrowthBytes, 0, 64 * 1024 * 1024);
-        await Eventually.TrueAsync(() => AskAsync(Connect(target.PeerId)).GetAwaiter().GetResult() == RelayStatus.Ok, "the relay still works");
+        await Eventually.HoldsAsync(() => AskAsync(Connect(target.PeerId)).GetAwaiter().GetResult() == RelayStatus.Ok, "the relay still works");
     }
 
     [Fact]
@@ -207,7 +207,7 @@ public sealed class RelayRefusalTests : IAsyncLifetime
             configure?.Invoke(options);
             options.ListenAddresses.Add(_relay.AddressOf().Encapsulate(Multiaddr.Parse("/p2p-circuit")));
         });
-        await Eventually.TrueAsync(() => host.ListenAddresses.Count > 0, "the relay has a reservation");
+        await Eventually.HoldsAsync(() => host.ListenAddresses.Count > 0, "the relay has a reservation");
         return host;
     }
 

@@ -51,10 +51,10 @@ public sealed class RelayTests : IAsyncLifetime
         first.KeepConnected(second.PeerId, second.ListenAddresses);
         second.KeepConnected(first.PeerId, first.ListenAddresses);
 
-        await Eventually.TrueAsync(() => first.IsConnected(second.PeerId) && second.IsConnected(first.PeerId), "both are connected");
+        await Eventually.HoldsAsync(() => first.IsConnected(second.PeerId) && second.IsConnected(first.PeerId), "both are connected");
         await AssertEchoAsync(first, second.PeerId, 1_000);
         await AssertEchoAsync(second, first.PeerId, 1_000);
-        await Eventually.TrueAsync(() => first.Connections.Count(c => c.RemotePeer == second.PeerId) == 1, "one connection remains");
+        await Eventually.HoldsAsync(() => first.Connections.Count(c => c.RemotePeer == second.PeerId) == 1, "one connection remains");
     }
 
     [Fact]
@@ -67,14 +67,14 @@ public sealed class RelayTests : IAsyncLifetime
         Assert.Contains(target.ListenAddresses[0], target.AnnouncedAddresses);
 
         await first.StopAsync().InTimeAsync("the relay stops");
-        await Eventually.TrueAsync(() => target.ListenAddresses.Count == 0, "the address through the relay is withdrawn");
+        await Eventually.HoldsAsync(() => target.ListenAddresses.Count == 0, "the address through the relay is withdrawn");
         await StartAsync(options =>
         {
             (options.Identity, options.RelayServer) = (identity, new());
             options.ListenAddresses.Add(address);
         });
 
-        await Eventually.TrueAsync(() => target.ListenAddresses.Count > 0, "there is a new reservation");
+        await Eventually.HoldsAsync(() => target.ListenAddresses.Count > 0, "there is a new reservation");
         var client = await StartAsync();
         await client.ConnectAsync(target.AddressOf()).InTimeAsync("the peer is dialled through the relay");
     }
@@ -122,7 +122,7 @@ public sealed class RelayTests : IAsyncLifetime
         Assert.Equal("before and after"u8.ToArray(), await old.Input.ReadExactlyAsync("before and after".Length));
         await old.CloseWriteAsync();
         Assert.Empty(await old.Input.ReadToEndAsync());
-        await Eventually.TrueAsync(() => client.Connections.Count(c => c.RemotePeer == target.PeerId) == 1, "the relayed connection is closed");
+        await Eventually.HoldsAsync(() => client.Connections.Count(c => c.RemotePeer == target.PeerId) == 1, "the relayed connection is closed");
         Assert.False(direct.Closed.IsCancellationRequested);
     }
 
@@ -152,11 +152,11 @@ public sealed class RelayTests : IAsyncLifetime
         await using var stream = await client.NewStreamAsync(target.PeerId, TestHost.Echo);
         var inbound = target.Connections.Single(c => c.IsRelayed);
         var direct = await DialDirectlyAsync(target, client);
-        await Eventually.TrueAsync(() => outbound.IsRedundant && inbound.IsRedundant, "both peers prefer the direct connection");
+        await Eventually.HoldsAsync(() => outbound.IsRedundant && inbound.IsRedundant, "both peers prefer the direct connection");
 
         await direct.CloseAsync().InTimeAsync("the direct connection is closed");
 
-        await Eventually.TrueAsync(() => !outbound.IsRedundant && !inbound.IsRedundant, "both peers need the relayed connection");
+        await Eventually.HoldsAsync(() => !outbound.IsRedundant && !inbound.IsRedundant, "both peers need the relayed connection");
     }
 
     [Fact]
@@ -165,7 +165,7 @@ public sealed class RelayTests : IAsyncLifetime
         HashSet<PeerId> members = [];
         _server.AllowPeer = peer => members.Contains(peer);
         var stranger = await StartAsync(options => options.ListenAddresses.Add(RelayAddress));
-        await Eventually.TrueAsync(() => stranger.IsConnected(_relay.PeerId), "the relay is connected");
+        await Eventually.HoldsAsync(() => stranger.IsConnected(_relay.PeerId), "the relay is connected");
         using var identity = PeerIdentity.Generate();
         members.Add(identity.PeerId);
         var member = await StartBehindRelayAsync(options => options.Identity = identity);
@@ -252,7 +252,7 @@ public sealed class RelayTests : IAsyncLifetime
             configure?.Invoke(options);
             options.ListenAddresses.Add(address);
         });
-        await Eventually.TrueAsync(() => host.ListenAddresses.Contains(address), "the relay has a reservation");
+        await Eventually.HoldsAsync(() => host.ListenAddresses.Contains(address), "the relay has a reservation");
         return host;
     }
 

@@ -51,7 +51,7 @@ public sealed class GroupStressTests(ITestOutputHelper output)
         await Eventually.TrueAsync("equal replicas", () => cluster.Members.Select(Content).Distinct().Count() == 1);
         output.WriteLine($"{history.AnsweredCount} calls on {history.Keys.Count()} registers");
 
-        Task MoreCallsAsync(int count) => Processes.Eventually.ReachesAsync(
+        Task MoreCallsAsync(int count) => Eventually.ReachesAsync(
             () => history.AnsweredCount, history.AnsweredCount + count, "answered calls", TestContext.Current.CancellationToken);
     }
 

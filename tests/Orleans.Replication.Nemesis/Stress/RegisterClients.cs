@@ -30,7 +30,7 @@ internal sealed class RegisterClients(TestCluster cluster, History history, int 
         {
             foreach (var member in cluster.Members)
             {
-                await Processes.Eventually.HoldsAsync(
+                await Eventually.HoldsAsync(
                     _ => ReadAsync(member.Group, member.Id, key), $"{member.Id} to answer", TestContext.Current.CancellationToken);
             }
         }

@@ -29,7 +29,7 @@ public sealed class RemoteFailoverTests(AccessCluster cluster) : IClassFixture<A
         Assert.Equal(1, await state.ApplyAsync(new Add(1), Cancelled));
         var seen = new List<long>();
         var watching = WatchAsync();
-        await Eventually.TrueAsync(() => seen.Count > 0, "the watch has returned the first change");
+        await Eventually.HoldsAsync(() => seen.Count > 0, "the watch has returned the first change");
         var version = (await state.ReadVersionedAsync(cancellationToken: Cancelled)).Version;
         await cluster.Silos.StopAsync(0);
         try

@@ -85,7 +85,7 @@ public sealed class GrainStorageFailureTests
 
         state.State = new("next", 3);
         var conflict = await Assert.ThrowsAsync<InconsistentStateException>(
-            () => EventuallyAsync(() => Storage(leader).WriteStateAsync(Name, Grain, state)));
+            () => RetryAsync(() => Storage(leader).WriteStateAsync(Name, Grain, state)));
         Assert.Equal(before, conflict.CurrentEtag);
         Assert.Equal((await ReadPatientlyAsync(leader)).ETag, conflict.StoredEtag);
         Assert.Equal("void", (await ReadPatientlyAsync(leader)).State!.Owner);
@@ -239,14 +239,14 @@ public sealed class GrainStorageFailureTests
     private static async Task<GrainState<Deposit>> ReadPatientlyAsync(GroupMember member)
     {
         var state = new GrainState<Deposit>();
-        await EventuallyAsync(() => Storage(member).ReadStateAsync(Name, Grain, state));
+        await RetryAsync(() => Storage(member).ReadStateAsync(Name, Grain, state));
         return state;
     }
 
     private static async Task<GrainState<Deposit>> WriteNewPatientlyAsync(GroupMember member)
     {
         // A conflict means that an earlier attempt has been written.
-        await EventuallyAsync(async () =>
+        await RetryAsync(async () =>
         {
             if (await Record.ExceptionAsync(() => WriteNewAsync(member)) is { } error and not InconsistentStateException)
                 throw error;
@@ -281,7 +281,7 @@ public sealed class GrainStorageFailureTests
         Assert.Fail("The leader noticed in each of ten attempts that it was cut off before it had taken the write.");
     }
 
-    private static Task TransferBackAsync(TestGroup group, GroupMember leader) => EventuallyAsync(async () =>
+    private static Task TransferBackAsync(TestGroup group, GroupMember leader) => RetryAsync(async () =>
     {
         var current = await group.WaitForLeaderAsync();
         if (current != leader)
@@ -290,26 +290,13 @@ public sealed class GrainStorageFailureTests
             throw new RaftGrainStorageException("The member does not lead yet.");
     });
 
-    private static Task EventuallyReadAsync(GroupMember member, Func<GrainState<Deposit>, bool> condition) => EventuallyAsync(async () =>
+    private static Task EventuallyReadAsync(GroupMember member, Func<GrainState<Deposit>, bool> condition) => RetryAsync(async () =>
     {
         if (!condition(await ReadAsync(member)))
             throw new RaftGrainStorageException("not yet");
     });
 
     // Right after a fault is healed the group may still be electing.
-    private static async Task EventuallyAsync(Func<Task> action)
-    {
-        for (var deadline = DateTime.UtcNow + TimeSpan.FromSeconds(30); ;)
-        {
-            try
-            {
-                await action();
-                return;
-            }
-            catch (Exception e) when (e is RaftGrainStorageException or Raft.RaftException && DateTime.UtcNow < deadline)
-            {
-                await Task.Delay(50);
-            }
-        }
-    }
+    private static Task RetryAsync(Func<Task> call) =>
+        Eventually.SucceedsAsync(call, error => error is RaftGrainStorageException or Raft.RaftException);
 }

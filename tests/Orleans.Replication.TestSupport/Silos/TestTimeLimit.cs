@@ -1,13 +1,11 @@
 using System.Collections.Concurrent;
 using System.Reflection;
-using Orleans.Replication.Tests.Silos;
 using Xunit.v3;
-
-[assembly: TestTimeLimit]
 
 namespace Orleans.Replication.Tests.Silos;
 
 /// <summary>Cancels the token of a test that runs too long. A test that waits with this token then fails with its stack trace and its log, before <c>build/test.sh</c> stops the whole run.</summary>
+/// <remarks>A test project applies it with an <c>AssemblyAttribute</c> in its project file.</remarks>
 [AttributeUsage(AttributeTargets.Assembly)]
 internal sealed class TestTimeLimitAttribute : BeforeAfterTestAttribute
 {

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using System.Reflection;
 
 namespace Orleans.Replication.Nemesis.Processes;
 
@@ -10,7 +11,7 @@ internal static class Keygen
     public static async Task<string> RunAsync(string dataFolder, CancellationToken cancellationToken)
     {
         // The copy of the tool beside this program lacks the assemblies that this program gets from its frameworks.
-        var own = Path.ChangeExtension(typeof(Keygen).Assembly.Location, null);
+        var own = Path.ChangeExtension(Assembly.GetEntryAssembly()!.Location, null);
         string[] arguments =
         [
             "exec", "--runtimeconfig", $"{own}.runtimeconfig.json", "--depsfile", $"{own}.deps.json",
