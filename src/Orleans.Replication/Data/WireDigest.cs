@@ -2,7 +2,6 @@ using System.IO.Hashing;
 using System.Runtime.InteropServices;
 using Orleans.Replication.Groups.States;
 using Orleans.Serialization.Buffers;
-using Orleans.Serialization.Codecs;
 using Orleans.Serialization.Session;
 using Orleans.Serialization.WireProtocol;
 
@@ -18,7 +17,7 @@ internal static class WireDigest
     {
         using var session = sessions.GetSession();
         var reader = Reader.Create(value, session);
-        return Read(ref reader, reader.ReadFieldHeader(), value, [default], depth: 1).Hash;
+        return Read(ref reader, ClassNames.ReadHeader(ref reader), value, [default], depth: 1).Hash;
     }
 
     private static long Mix(params ReadOnlySpan<long> parts) => Mix(MemoryMarshal.AsBytes(parts));
@@ -41,7 +40,7 @@ internal static class WireDigest
         }
 
         var (hash, hasData) = (Mix(type), false);
-        while (reader.ReadFieldHeader() is { IsEndObject: false } next)
+        while (ClassNames.ReadHeader(ref reader) is { IsEndObject: false } next)
         {
             var member = next.IsEndBaseFields ? default : Read(ref reader, next, value, fields, depth + 1);
             (hash, hasData) = (Mix(hash, next.IsEndBaseFields ? -1 : next.FieldIdDelta, member.Hash), hasData || member.HasData);

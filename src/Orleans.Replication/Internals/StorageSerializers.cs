@@ -21,9 +21,15 @@ internal static class StorageSerializers
     /// <returns>Null for another serializer, or if the part is missing.</returns>
     public static Serializer? FindBinary(InternalParts parts, IGrainStorageSerializer? serializer) =>
         serializer?.GetType() == typeof(OrleansGrainStorageSerializer)
-        && parts.Prefer("A binary state with many thousand levels can end the process.", Binary)
-            ? (Serializer?)parts.Find(Binary)!.GetValue(serializer)
+        && parts.Prefer(
+            "A binary state with many thousand levels can end the process, and one with a removed member can be unreadable.",
+            Binary)
+            ? FindBinary(serializer)
             : null;
+
+    /// <summary>The same without a warning, for a serializer that belongs to no provider.</summary>
+    public static Serializer? FindBinary(IGrainStorageSerializer serializer) =>
+        serializer.GetType() == typeof(OrleansGrainStorageSerializer) ? (Serializer?)Binary.Value?.GetValue(serializer) : null;
 
     /// <returns>Null for another serializer.</returns>
     /// <exception cref="NotSupportedException">A part is missing, so stored values would be misread.</exception>

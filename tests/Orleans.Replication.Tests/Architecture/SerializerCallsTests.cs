@@ -25,6 +25,15 @@ public sealed class SerializerCallsTests
     public void Only_the_values_of_a_provider_call_the_codec() => PackageLayers.AssertOnly(
         CallersOf(nameof(ValueCodec), nameof(JsonDefaults)), nameof(ProviderValues));
 
+    [Fact]
+    public void Only_the_decoder_reads_binary_values()
+    {
+        using var module = ModuleDefinition.ReadModule(typeof(ProviderValues).Assembly.Location);
+        var reads = module.GetMemberReferences()
+            .Where(called => called is { Name: "Deserialize", DeclaringType.Namespace: "Orleans.Serialization" });
+        Assert.Empty(reads.Select(called => called.FullName));
+    }
+
     /// <summary>The other types that call a method of these, also from lambdas and state machines.</summary>
     private static HashSet<string> CallersOf(params string[] types)
     {

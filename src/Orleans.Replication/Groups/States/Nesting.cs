@@ -11,7 +11,11 @@ namespace Orleans.Replication.Groups.States;
 
 /// <summary>The levels and the bytes of a serialized object.</summary>
 /// <param name="NamesTypes">True if it has the name of a type, because a member does not have its declared type.</param>
-internal readonly record struct WireSize(int Depth, int Length, bool NamesTypes);
+internal readonly record struct WireSize(int Depth, int Length, bool NamesTypes)
+{
+    /// <summary>The number of fields at all levels, with the object itself.</summary>
+    public int Fields { get; init; }
+}
 
 /// <summary>
 /// Limits how deeply objects can be nested in states, operations and results. Orleans' serializer calls itself for each level, and a stack overflow would end the process. The
@@ -68,14 +72,6 @@ internal static class Nesting
         }
     }
 
-    /// <summary>Deserializes an object with any number of levels. That is slow, because the stack is checked at each one.</summary>
-    /// <exception cref="InsufficientExecutionStackException">The stack is too small for it.</exception>
-    public static T? DeserializeGuarded<T>(Serializer serializer, byte[] serialized)
-    {
-        using var stream = new GuardedStream(serialized);
-        return serializer.Deserialize<T>(stream);
-    }
-
     public static ArgumentException TooDeepForStack(string kind) => new(
         $"{kind} has objects nested so deeply that the stack of this thread is too small to serialize them. {Remedy}");
 
@@ -112,7 +108,7 @@ internal static class Nesting
     {
         // The session can be null, because no method that is called here uses it.
         var reader = Reader.Create(serialized, session: null!);
-        int depth = 0, deepest = 0;
+        int depth = 0, deepest = 0, fields = 0;
         var namesTypes = false;
         do
         {
@@ -123,6 +119,7 @@ internal static class Nesting
                 continue;
             }
 
+            fields++;
             namesTypes |= tag.SchemaType == SchemaType.Encoded;
             SkipHeader(ref reader, tag);
             if (tag.WireType == WireType.TagDelimited)
@@ -131,7 +128,7 @@ internal static class Nesting
                 SkipValue(ref reader, tag.WireType);
         }
         while (depth > 0);
-        return new(deepest, (int)reader.Position, namesTypes);
+        return new(deepest, (int)reader.Position, namesTypes) { Fields = fields };
     }
 
     private static void SkipHeader(ref Reader<SpanReaderInput> reader, Tag tag)
@@ -139,14 +136,9 @@ internal static class Nesting
         if (tag.HasExtendedFieldId)
             reader.ReadVarUInt32();
         if (tag.SchemaType == SchemaType.Encoded)
-        {
-            reader.Skip(sizeof(byte) + sizeof(int)); // Version and hash of the type name.
-            reader.Skip(reader.ReadVarUInt32());
-        }
+            ClassNames.Skip(ref reader);
         else if (tag.SchemaType != SchemaType.Expected)
-        {
             reader.ReadVarUInt32();
-        }
     }
 
     /// <summary>Steps over a field that is not an object, after its header.</summary>
@@ -173,16 +165,6 @@ internal static class Nesting
 
     private static ArgumentException TooDeep(string kind, ReadOnlySpan<byte> state, string found) => new(
         $"{Subject(kind, state)} has objects nested {found}; the limit is {MaxDepth} levels. {Remedy}");
-
-    /// <summary>Orleans reads the tag of each field as a single byte.</summary>
-    private sealed class GuardedStream(byte[] bytes) : MemoryStream(bytes, writable: false)
-    {
-        public override int ReadByte()
-        {
-            RuntimeHelpers.EnsureSufficientExecutionStack();
-            return base.ReadByte();
-        }
-    }
 
     /// <summary>
     /// Stops the serialization of an object before the stack overflows. The serializer requests more memory every few bytes, and each request checks the stack.

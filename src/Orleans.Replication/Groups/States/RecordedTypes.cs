@@ -3,7 +3,6 @@ using System.Collections.Concurrent;
 using System.Text;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Serialization.Buffers;
-using Orleans.Serialization.Codecs;
 using Orleans.Serialization.Session;
 using Orleans.Serialization.WireProtocol;
 
@@ -102,8 +101,10 @@ internal sealed class RecordedTypes(SerializerSessionPool sessions, MemberNotes?
     {
         try
         {
-            var bytes = stored.Whole().Span;
-            return FindFailure(type, bytes) is > 0 and var failedAt
+            // Orleans' exceptions name no member. So it reads again, and the place where it stops shows the member.
+            var whole = stored.Whole();
+            var bytes = whole.Span;
+            return BinaryDecoder.FindFailure(sessions, type, whole) is > 0 and var failedAt
                 && Compare(type, bytes, Nesting.Measure(bytes).Length, key, failedAt) is { IsDoubt: false } found
                 ? $"{found} Orleans reports: {error.Message}"
                 : null;
@@ -174,7 +175,7 @@ internal sealed class RecordedTypes(SerializerSessionPool sessions, MemberNotes?
         var named = new List<Described>();
         while (reader.Position < value.Length)
         {
-            var field = reader.ReadFieldHeader();
+            var field = ClassNames.ReadHeader(ref reader);
             if (ShapeComparison.NamesType(field))
                 named.Add(Describe(field.FieldType ?? typeof(object)));
             if (field.WireType is not (WireType.Extended or WireType.TagDelimited))
@@ -195,24 +196,6 @@ internal sealed class RecordedTypes(SerializerSessionPool sessions, MemberNotes?
         using var session = sessions.GetSession();
         var shapes = bytes[length..].StartsWith(Marker) ? bytes[(length + 1)..] : [];
         return new ShapeComparison(this, bytes[..length], shapes, key, failedAt, session).Run(type);
-    }
-
-    /// <summary>Orleans' exceptions name no member. So it reads again, and the place where it stops shows the member.</summary>
-    /// <returns>0 if it does not throw.</returns>
-    private long FindFailure(Type type, ReadOnlySpan<byte> bytes)
-    {
-        using var session = sessions.GetSession();
-        var reader = Reader.Create(bytes, session);
-        try
-        {
-            var field = reader.ReadFieldHeader();
-            sessions.CodecProvider.GetCodec(type).ReadValue(ref reader, field);
-            return 0;
-        }
-        catch (Exception error) when (error is not OutOfMemoryException)
-        {
-            return reader.Position;
-        }
     }
 
     private Described Describe(Type type)

@@ -64,7 +64,7 @@ internal sealed class RaftLogConsistencyProvider(
             Snapshots = settings is null
                 ? null
                 : new(
-                    settings, journal, views.GetSerializer<TLogView>(), renamed.Members,
+                    settings, journal, views, renamed.Members,
                     () => routes.View.Catalog.Version > 0, warnings, services),
         };
     }

@@ -19,10 +19,11 @@ internal sealed record ViewSnapshot<TView>(TView View, JournalPosition Position,
 /// <param name="mayWrite">False before the cluster version has snapshots.</param>
 [SuppressMessage("Design", "CA1031", Justification = "The serializer runs application code, and no failure may reach the grain.")]
 internal sealed class ViewSnapshots<TView>(
-    StoredViewAttribute settings, Journal journal, Serializer<TView> serializer, RecordedTypes members, Func<bool> mayWrite,
+    StoredViewAttribute settings, Journal journal, Serializer serializer, RecordedTypes members, Func<bool> mayWrite,
     ViewWarnings warnings, ILogConsistencyProtocolServices services)
     where TView : class
 {
+    private readonly Serializer<TView> _writer = serializer.GetSerializer<TView>();
     private JournalPosition _stored;
     private long _every = settings.Every;
     private bool _usesDoubtful;
@@ -84,7 +85,7 @@ internal sealed class ViewSnapshots<TView>(
     }
 
     private TView Decode(ReadOnlyMemory<byte> bytes) =>
-        serializer.Deserialize(bytes) ?? throw new InvalidDataException("The view is null.");
+        BinaryDecoder.Decode<TView>(serializer.SessionPool, bytes) ?? throw new InvalidDataException("The view is null.");
 
     /// <summary>Serializes the view before its first wait, so later events cannot change it.</summary>
     private async Task WriteAsync(TView view, JournalPosition position)
@@ -92,7 +93,7 @@ internal sealed class ViewSnapshots<TView>(
         try
         {
             using var bytes = new FieldWriter();
-            var size = Nesting.Serialize(serializer, view, bytes, "The view of", default);
+            var size = Nesting.Serialize(_writer, view, bytes, "The view of", default);
             var hasOmitted = OmittedFields.AreIn(view, size.NamesTypes);
             var lost = hasOmitted ? OmittedFields.FindLost(view, Decode(bytes.WrittenMemory)) : null;
             if (lost is not null)

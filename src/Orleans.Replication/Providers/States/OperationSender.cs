@@ -38,7 +38,7 @@ internal sealed class OperationSender(Serializer serializer, BuildCheck builds, 
     {
         if (LossCheck.ReportIn(answer.Span) is { } loss)
             Warn(operation.GetType(), loss);
-        return serializer.Deserialize<TResult>(answer)!;
+        return BinaryDecoder.Decode<TResult>(serializer.SessionPool, answer)!;
     }
 
     private void Warn(Type operation, string loss) => strictness?.Report((operation, loss), () =>

@@ -61,8 +61,9 @@ internal sealed class StateKind()
             return loaded;
         try
         {
-            var state = serializer.Deserialize<TState>(loaded[1..])!;
-            var merged = state.After(isMissing ? new() : serializer.Deserialize<TState>(former.Value[1..])!, former.Version);
+            var state = BinaryDecoder.Decode<TState>(serializer.SessionPool, loaded[1..])!;
+            var before = isMissing ? new() : BinaryDecoder.Decode<TState>(serializer.SessionPool, former.Value[1..])!;
+            var merged = state.After(before, former.Version);
             return isMissing && ReferenceEquals(merged, state)
                 ? loaded
                 : (byte[])[FieldWriter.Format, .. serializer.SerializeToArray(merged)];

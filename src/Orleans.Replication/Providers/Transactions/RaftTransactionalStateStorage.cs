@@ -3,6 +3,7 @@ using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Groups.Values;
 using Orleans.Replication.ProviderSupport;
@@ -158,7 +159,7 @@ internal sealed class RaftTransactionalStateStorage<TState>(
         var committed = snapshot.TryGet(TransactionStateTable.Committed(key), out var stored)
             ? await ReadAsync(FieldReader.Record(stored.Value).Rest()).ConfigureAwait(false)
             : new TState();
-        var metadata = serializer.Deserialize<TransactionalStateMetaData>(header.Metadata.Span)
+        var metadata = BinaryDecoder.Decode<TransactionalStateMetaData>(serializer.SessionPool, header.Metadata)
             ?? throw new InvalidDataException($"The metadata of {name} is null.");
         var pending = new List<PendingTransactionState<TState>>();
         foreach (var prepared in snapshot.ScanRange(TransactionStateTable.Prepared(key, header.Committed), TransactionStateTable.EndOfPrepared(key)))
@@ -176,7 +177,7 @@ internal sealed class RaftTransactionalStateStorage<TState>(
     private async ValueTask<PendingTransactionState<TState>> ToPendingAsync(KeyValuePair<ReadOnlyMemory<byte>, StateRecord> pair)
     {
         var prepared = PreparedState.Decode(pair.Value.Value);
-        var transaction = serializer.Deserialize<PreparedTransaction>(prepared.Transaction.Span)
+        var transaction = BinaryDecoder.Decode<PreparedTransaction>(serializer.SessionPool, prepared.Transaction)
             ?? throw new InvalidDataException($"A prepared state of {name} does not contain its transaction.");
         return new()
         {

@@ -60,5 +60,5 @@ internal sealed class TransactionKind()
 
     private static bool Reads<T>(ReadOnlyMemory<byte> bytes, IServiceProvider services) =>
         Nesting.DepthOf(bytes.Span) <= Nesting.MaxDepth
-            && services.GetRequiredService<Serializer>().Deserialize<T>(bytes.Span) is not null;
+            && BinaryDecoder.Decode<T>(services.GetRequiredService<Serializer>().SessionPool, bytes) is not null;
 }

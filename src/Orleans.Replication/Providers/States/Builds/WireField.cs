@@ -3,7 +3,6 @@ using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 using Orleans.Replication.Groups.States;
 using Orleans.Serialization.Buffers;
-using Orleans.Serialization.Codecs;
 using Orleans.Serialization.Session;
 using Orleans.Serialization.WireProtocol;
 
@@ -78,7 +77,7 @@ internal readonly record struct WireField((int Section, uint Id) Place, Type? Ty
         private (Field Field, uint Name) ReadHeader()
         {
             var start = (int)_reader.Position;
-            var field = _reader.ReadFieldHeader();
+            var field = ClassNames.ReadHeader(ref _reader);
             if (field.WireType == WireType.Extended || field.SchemaType == SchemaType.Expected)
                 return (field, 0);
             var header = Reader.Create(_bytes[start..], _reader.Session);

@@ -1,5 +1,6 @@
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Providers.Streams.Common;
+using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Groups.Values;
 using Orleans.Runtime;
@@ -170,7 +171,7 @@ internal sealed class EventBatch : IAddressedBatch, IOnDeserialized
     {
         if (_context.Length == 0)
             return false;
-        RequestContextExtensions.Import(_serializer.Deserialize<Dictionary<string, object>>(_context));
+        RequestContextExtensions.Import(BinaryDecoder.Decode<Dictionary<string, object>>(_serializer.SessionPool, _context));
         return true;
     }
 
@@ -181,7 +182,7 @@ internal sealed class EventBatch : IAddressedBatch, IOnDeserialized
     {
         try
         {
-            return _serializer.Deserialize<List<object?>>(_events)!.Index().Skip(_skipped);
+            return BinaryDecoder.Decode<List<object?>>(_serializer.SessionPool, _events)!.Index().Skip(_skipped);
         }
         catch (Exception error) when (error is not OutOfMemoryException
             && _serializer.SessionPool.CodecProvider.Services.GetService<UnknownEvents>() is { } unknown)

@@ -24,7 +24,10 @@ internal static class EventEncoder
         var classes = values.Select(WriteChecks.ClassOf).Distinct().ToList();
         try
         {
-            _ = isDeep ? Nesting.DeserializeGuarded<T>(serializer, bytes) : serializer.Deserialize<T>(bytes);
+            var sessions = serializer.SessionPool;
+            _ = isDeep
+                ? BinaryDecoder.DecodeGuarded(sessions, sessions.CodecProvider.GetCodec<T>(), bytes)
+                : BinaryDecoder.Decode<T>(sessions, bytes);
             classes.ForEach(type => checks?.Pass(type));
             return bytes;
         }

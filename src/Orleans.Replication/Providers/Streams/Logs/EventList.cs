@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Runtime.CompilerServices;
 using System.Text;
+using Orleans.Replication.Groups.States;
 using Orleans.Serialization;
 using Orleans.Serialization.Buffers;
 using Orleans.Serialization.Codecs;
@@ -41,19 +42,21 @@ internal sealed class EventList
     /// <param name="unknown">Receives the classes within them that this process lacks, also before an exception.</param>
     public List<object?> Read(IReadOnlyList<int> indexes, ISet<string> unknown)
     {
+        if (indexes.Count == 0)
+            return [];
         using var session = _serializer.SessionPool.GetSession();
-        var (buffer, copy) = (new ArrayBufferWriter<byte>(), new Copy(unknown));
+        var buffer = new ArrayBufferWriter<byte>();
         var writer = Writer.Create(buffer, session);
-        foreach (var index in indexes)
-            Write(ref writer, EventAt(index), copy);
-        writer.Commit();
+        writer.WriteFieldHeaderExpected(0, WireType.TagDelimited);
+        UInt32Codec.WriteField(ref writer, 0, (uint)indexes.Count);
 
-        _classes.ForEach(one => session.ReferencedTypes.RecordReferencedType(one.Type));
-        var reader = Reader.Create(buffer.WrittenSpan, session);
-        List<object?> events = [];
-        while (events.Count < indexes.Count)
-            events.Add(ObjectCodec.ReadValue(ref reader, reader.ReadFieldHeader()));
-        return events;
+        // The list and its length are the first two fields. All events have the id 1.
+        var copy = new Copy(unknown) { Fields = 2 };
+        for (var place = 0; place < indexes.Count; place++)
+            Write(ref writer, EventAt(indexes[place]), idDelta: place == 0 ? 1u : 0, copy);
+        writer.WriteEndObject();
+        writer.Commit();
+        return BinaryDecoder.Decode<List<object?>>(_serializer.SessionPool, buffer.WrittenMemory)!;
     }
 
     private Node EventAt(int index) => _fields[0].Members[index + 1];
@@ -68,7 +71,7 @@ internal sealed class EventList
         if (field.Tag.HasExtendedWireType)
             return field;
         _fields.Add(field);
-        field.IdDelta = field.Tag.HasExtendedFieldId ? reader.ReadVarUInt32() : 0;
+        field.IdDelta = field.Tag.HasExtendedFieldId ? reader.ReadVarUInt32() : field.Tag.FieldIdDelta;
         (field.Schema, field.TypeId) = field.Tag.SchemaType switch
         {
             SchemaType.Expected => (SchemaType.Expected, 0u),
@@ -95,23 +98,13 @@ internal sealed class EventList
     /// <summary>Reads <c>version | hash | length | name</c>, and returns the number of that class.</summary>
     private uint ParseClass(ref Reader<SpanReaderInput> reader)
     {
-        var again = Reader.Create(_bytes.AsSpan((int)reader.Position), reader.Session);
-        reader.Skip(sizeof(byte) + sizeof(int));
-        var name = Encoding.UTF8.GetString(reader.ReadBytes(reader.ReadVarUInt32()));
-        try
-        {
-            _classes.Add((reader.Session.TypeCodec.TryRead(ref again), name));
-        }
-        catch (Exception error) when (error is TypeLoadException or IOException or InvalidOperationException)
-        {
-            // Orleans throws for some kinds of unknown names, and for a class that is not allowed.
-            _classes.Add((null, name));
-        }
-
+        var name = reader;
+        name.Skip(sizeof(byte) + sizeof(int));
+        _classes.Add((ClassNames.Read(ref reader, out _), Encoding.UTF8.GetString(name.ReadBytes(name.ReadVarUInt32()))));
         return (uint)_classes.Count;
     }
 
-    private void Write(ref Writer<ArrayBufferWriter<byte>> writer, Node field, Copy copy)
+    private void Write(ref Writer<ArrayBufferWriter<byte>> writer, Node field, uint idDelta, Copy copy)
     {
         RuntimeHelpers.EnsureSufficientExecutionStack();
         if (field.Tag.HasExtendedWireType)
@@ -126,11 +119,10 @@ internal sealed class EventList
         if (ClassOf(typed) is (null, var name))
             copy.Unknown.Add(name);
         var wire = isFirstUse ? content.Tag.WireType : WireType.Reference;
-        writer.WriteByte((byte)((uint)wire | (uint)typed.Schema | field.Tag.FieldIdDelta));
-        if (field.Tag.HasExtendedFieldId)
-            writer.WriteVarUInt32(field.IdDelta);
-        if (typed.Schema != SchemaType.Expected)
-            writer.WriteVarUInt32(typed.TypeId);
+        var type = typed.Schema == SchemaType.WellKnown
+            ? writer.Session.WellKnownTypes.GetWellKnownType(typed.TypeId)
+            : ClassOf(typed)?.Type;
+        writer.WriteFieldHeader(idDelta, expectedType: null, type, wire);
         if (!isFirstUse)
         {
             writer.WriteVarUInt32(copy.Numbers[content]);
@@ -139,7 +131,7 @@ internal sealed class EventList
 
         writer.Write(_bytes.AsSpan(content.Value));
         foreach (var member in content.Members)
-            Write(ref writer, member, copy);
+            Write(ref writer, member, member.IdDelta, copy);
     }
 
     /// <summary>A field, or the mark at the end of an object or of its base class.</summary>
