@@ -1,0 +1,28 @@
+using System.CommandLine;
+using Orleans.Replication.BinaryClasses.Classes;
+using Orleans.Replication.BinaryClasses.Runs;
+
+var seed = new Option<int>("--seed") { Description = "Chooses the classes and their values.", DefaultValueFactory = _ => 1 };
+var count = new Option<ushort>("--classes") { Description = "The number of pairs of classes.", DefaultValueFactory = _ => 40 };
+var show = new Option<ushort?>("--show") { Description = "Runs only this pair, and prints its source and its errors." };
+var command = new RootCommand("Generates pairs of classes that differ by one safe edit. Each must read the other's binary values.")
+{
+    seed, count, show,
+};
+command.SetAction(RunAsync);
+return await command.Parse(args).InvokeAsync();
+
+async Task<int> RunAsync(ParseResult given)
+{
+    var pairs = given.GetValue(show) is { } number
+        ? ClassPair.Generate(given.GetValue(seed), number + 1)[^1..]
+        : ClassPair.Generate(given.GetValue(seed), given.GetValue(count));
+    var builds = await Build.CompileAsync(pairs);
+    await using var former = builds[0];
+    await using var next = builds[1];
+    var trials = new Trial[pairs.Length];
+    await Parallel.ForAsync(0, pairs.Length, async (index, _) => trials[index] = await Trial.RunAsync(pairs[index], former, next));
+    if (given.GetValue(show) is not null)
+        Report.Show(trials[0]);
+    return Report.Summarize(trials) == 0 ? 0 : 1;
+}

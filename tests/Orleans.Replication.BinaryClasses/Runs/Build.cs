@@ -1,0 +1,65 @@
+using System.Reflection;
+using Microsoft.Extensions.DependencyInjection;
+using Orleans.Replication.BinaryClasses.Classes;
+using Orleans.Serialization;
+
+namespace Orleans.Replication.BinaryClasses.Runs;
+
+/// <summary>One build of an application: its classes, and serializers that know no others.</summary>
+internal sealed class Build : IAsyncDisposable
+{
+    private readonly Assembly _classes;
+    private readonly bool _isNext;
+    private readonly ServiceProvider _services;
+
+    private Build(Assembly classes, Assembly other, bool isNext)
+    {
+        _classes = classes;
+        _isNext = isNext;
+
+        // Orleans adds the serializers of all loaded assemblies.
+        var services = new ServiceCollection().AddLogging().AddSerializer(serializer => serializer.AddAssembly(classes));
+        foreach (var foreign in services.Where(service => service.ImplementationType?.Assembly == other).ToList())
+            services.Remove(foreign);
+        _services = services.BuildServiceProvider();
+    }
+
+    /// <summary>The classes that an abstract member may hold, apart from the edited ones.</summary>
+    public Type[] CommonTypes => field ??= Array.FindAll(_classes.GetExportedTypes(), type =>
+        type is { Namespace: "Classes", IsAbstract: false, IsGenericType: false } && !type.IsAssignableTo(Find("IEdited")));
+
+    /// <summary>Returns the former build and the next one.</summary>
+    public static async Task<Build[]> CompileAsync(ClassPair[] pairs)
+    {
+        var assemblies = await Task.WhenAll(
+            Task.Run(() => ClassLibrary.Compile("Former", ClassSource.Print(pairs, isNext: false))),
+            Task.Run(() => ClassLibrary.Compile("Next", ClassSource.Print(pairs, isNext: true))));
+        return [new(assemblies[0], assemblies[1], isNext: false), new(assemblies[1], assemblies[0], isNext: true)];
+    }
+
+    public Type ClassOf(ClassPair pair) => Find(ClassSource.NameOf(pair, _isNext));
+
+    public Member[] MembersOf(ClassPair pair) => _isNext ? pair.Next : pair.Former;
+
+    /// <summary>Returns the store of the value that contains the class of a pair.</summary>
+    public Store StoreOf(ClassPair pair)
+    {
+        var edited = ClassOf(pair);
+        var holder = Find("Holder`1");
+        var root = pair.Nesting switch
+        {
+            Nesting.Root => edited,
+            Nesting.Member => holder.MakeGenericType(edited),
+            Nesting.List => holder.MakeGenericType(typeof(List<>).MakeGenericType(edited)),
+            Nesting.Dictionary => holder.MakeGenericType(typeof(Dictionary<,>).MakeGenericType(typeof(string), edited)),
+            _ => holder.MakeGenericType(Find("IEdited[]")),
+        };
+        return (Store)Activator.CreateInstance(typeof(Store<>).MakeGenericType(root), _services)!;
+    }
+
+    public ValueTask DisposeAsync() => _services.DisposeAsync();
+
+    public override string ToString() => _classes.GetName().Name!;
+
+    private Type Find(string name) => _classes.GetType($"Classes.{name}", throwOnError: true)!;
+}
