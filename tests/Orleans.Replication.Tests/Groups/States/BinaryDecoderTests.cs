@@ -98,6 +98,17 @@ public sealed class BinaryDecoderTests
     }
 
     [Fact]
+    public void An_object_of_a_skipped_member_is_refused_if_it_would_be_misread()
+    {
+        HashSet<int> articles = [101, 102];
+        var record = Write(new Before<HashSet<int>, HashSet<int>>(articles, articles));
+
+        var error = Assert.Throws<UnreadableStateException>(() => Read<After<Dictionary<int, int>>>(record));
+
+        Assert.Contains("The member 'Kept' has become", error.Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public void A_value_is_read_once_if_no_skipped_member_is_shared()
     {
         var record = Write(new Before<string, (string, string, Counted)>("gone", ("twice", "twice", new())));
