@@ -5,6 +5,7 @@ using Orleans.Replication.Cluster.Catalog;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Providers.Reminders.Moves;
+using Orleans.Replication.ProviderSupport;
 using Orleans.Replication.Raft;
 using Orleans.Runtime;
 
@@ -21,6 +22,7 @@ internal sealed class RaftReminderTable(IOptions<ClusterOptions> cluster, Func<G
 {
     private readonly string _service = cluster.Value.ServiceId;
     private readonly RecordRange _all = RecordRange.Prefix(ReminderStateTable.Service(cluster.Value.ServiceId));
+    private readonly CancelledChanges<GrainId> _cancelled = new();
 
     /// <summary>Takes part in moves from and to other stores; null to ignore them.</summary>
     public ReminderMoves? Moves { get; init; }
@@ -57,7 +59,7 @@ internal sealed class RaftReminderTable(IOptions<ClusterOptions> cluster, Func<G
     /// <inheritdoc/>
     public async Task<ReminderTableData> ReadRows(GrainId grainId, CancellationToken cancellationToken)
     {
-        await PrepareMovesAsync(grainId, isWrite: false, cancellationToken).ConfigureAwait(false);
+        await PrepareAsync(grainId, isWrite: false, cancellationToken).ConfigureAwait(false);
         var reminders = ReminderStateTable.OfGrain(_service, grainId);
         using var snapshot = await groupOf(grainId).ReadAsync(ReminderStateTable.TableName, [RecordRange.Prefix(reminders)], cancellationToken).ConfigureAwait(false);
         return new ReminderTableData(snapshot.Scan(reminders).Select(ToEntry));
@@ -92,7 +94,7 @@ internal sealed class RaftReminderTable(IOptions<ClusterOptions> cluster, Func<G
         if (Probe?.NoteRead(grainId, reminderName) == true)
             return null;
         var key = ReminderStateTable.Key(_service, grainId, reminderName);
-        await PrepareMovesAsync(grainId, isWrite: false, cancellationToken).ConfigureAwait(false);
+        await PrepareAsync(grainId, isWrite: false, cancellationToken).ConfigureAwait(false);
         var found = await groupOf(grainId).FindAsync(ReminderStateTable.TableName, key, cancellationToken).ConfigureAwait(false);
         return found is { } record ? ToEntry(KeyValuePair.Create((ReadOnlyMemory<byte>)key, record)) : null;
     }
@@ -102,10 +104,8 @@ internal sealed class RaftReminderTable(IOptions<ClusterOptions> cluster, Func<G
     public async Task<string?> UpsertRow(ReminderEntry entry, CancellationToken cancellationToken)
     {
         var record = ReminderRecord.Encode(entry.StartAt, entry.Period);
-        await PrepareMovesAsync(entry.GrainId, isWrite: true, cancellationToken).ConfigureAwait(false);
-        var result = await ChangeAsync(groupOf(entry.GrainId), ReminderStateTable.Key(_service, entry.GrainId, entry.ReminderName), record, null, cancellationToken).ConfigureAwait(false);
-        if (Moves is not null)
-            await Moves.FinishAsync(ReminderId.Of(entry), cancellationToken).ConfigureAwait(false);
+        await PrepareAsync(entry.GrainId, isWrite: true, cancellationToken).ConfigureAwait(false);
+        var result = await ChangeRowAsync(entry.GrainId, entry.ReminderName, record, null, cancellationToken).ConfigureAwait(false);
         return VersionETag.Format(result.Version);
     }
 
@@ -115,12 +115,10 @@ internal sealed class RaftReminderTable(IOptions<ClusterOptions> cluster, Func<G
         // An existing row never has version 0.
         if (!VersionETag.TryParse(eTag, out var version) || version == 0)
             return false;
-        await PrepareMovesAsync(grainId, isWrite: true, cancellationToken).ConfigureAwait(false);
+        await PrepareAsync(grainId, isWrite: true, cancellationToken).ConfigureAwait(false);
         if (Moves is not null)
             await Moves.NoteRemovalAsync(grainId, reminderName, cancellationToken).ConfigureAwait(false);
-        var result = await ChangeAsync(groupOf(grainId), ReminderStateTable.Key(_service, grainId, reminderName), ReminderRecord.Remove, version, cancellationToken).ConfigureAwait(false);
-        if (Moves is not null)
-            await Moves.FinishAsync(new(grainId, reminderName), cancellationToken).ConfigureAwait(false);
+        var result = await ChangeRowAsync(grainId, reminderName, ReminderRecord.Remove, version, cancellationToken).ConfigureAwait(false);
         return result.Status == CommandStatus.Ok;
     }
 
@@ -128,8 +126,34 @@ internal sealed class RaftReminderTable(IOptions<ClusterOptions> cluster, Func<G
     public Task TestOnlyClearTable(CancellationToken cancellationToken) =>
         groups().ForEachAsync((group, stop) => ChangeAsync(group, _all.First, ReminderRecord.RemoveAll, null, stop), cancellationToken);
 
-    private Task PrepareMovesAsync(GrainId grainId, bool isWrite, CancellationToken cancellationToken) =>
-        Moves?.PrepareAsync(old => old.ReadRows(grainId), isWrite, cancellationToken) ?? Task.CompletedTask;
+    private async Task PrepareAsync(GrainId grainId, bool isWrite, CancellationToken cancellationToken)
+    {
+        await _cancelled.SettleAsync(grainId, cancellationToken).ConfigureAwait(false);
+        if (Moves is not null)
+            await Moves.PrepareAsync(old => old.ReadRows(grainId), isWrite, cancellationToken).ConfigureAwait(false);
+    }
+
+    /// <summary>Changes a row. If the caller cancels, the change goes on, and the grain's next access waits for it.</summary>
+    private async Task<CommandResult> ChangeRowAsync(
+        GrainId grainId, string reminderName, ReadOnlyMemory<byte> payload, long? expectedVersion, CancellationToken cancellationToken)
+    {
+        cancellationToken.ThrowIfCancellationRequested();
+        var storing = StoreAsync();
+
+        // The grain calls Orleans' reminder service, so its next call can arrive here before its cancellation does.
+        if (cancellationToken.CanBeCanceled)
+            _cancelled.Keep(grainId, storing);
+        return await storing.WaitAsync(cancellationToken).ConfigureAwait(false);
+
+        async Task<CommandResult> StoreAsync()
+        {
+            var key = ReminderStateTable.Key(_service, grainId, reminderName);
+            var result = await ChangeAsync(groupOf(grainId), key, payload, expectedVersion, CancellationToken.None).ConfigureAwait(false);
+            if (Moves is not null)
+                await Moves.FinishAsync(new(grainId, reminderName), CancellationToken.None).ConfigureAwait(false);
+            return result;
+        }
+    }
 
     // The range (begin, end] on the ring of hashes. If begin >= end, the range contains the end of the ring and continues at 0.
     private IEnumerable<RecordRange> Ranges(uint begin, uint end)

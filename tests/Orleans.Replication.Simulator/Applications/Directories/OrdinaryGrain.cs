@@ -20,8 +20,32 @@ internal interface IOrdinary : IGrainWithStringKey
 
     Task Migrate(SiloAddress target);
 
+    /// <summary>Migrates the grain with a deactivation that takes some time.</summary>
+    Task MigrateSlowly(SiloAddress target, TimeSpan duration);
+
+    Task Leave();
+
+    /// <summary>Appends a number, and never saves it by itself.</summary>
+    Task Remember(int number);
+
+    /// <summary>Reads the stored numbers again.</summary>
+    Task<int[]> Reload();
+
+    /// <summary>Begins a change, and cancels it after some time. Returns false if the change has ended before.</summary>
+    Task<bool> Cancel(OrdinaryChange change, TimeSpan after);
+
+    /// <summary>Removes the reminder. Returns false if the grain has none.</summary>
+    Task<bool> Forget();
+
     /// <summary>Appends a number each minute.</summary>
     Task Remind();
+}
+
+internal enum OrdinaryChange
+{
+    Write,
+    Clear,
+    Reminder,
 }
 
 [RandomPlacement]
@@ -31,9 +55,10 @@ internal sealed class OrdinaryGrain([PersistentState("numbers", OrdinaryGrain.Pr
     public const string Provider = "ordinary";
 
     private bool _hasNotes;
+    private TimeSpan _deactivationTime;
 
     public override Task OnDeactivateAsync(DeactivationReason reason, CancellationToken cancellationToken) =>
-        _hasNotes ? SaveAsync() : Task.CompletedTask;
+        _hasNotes ? SaveAsync() : Task.Delay(_deactivationTime, CancellationToken.None);
 
     public async Task<int[]> Add(int number)
     {
@@ -60,6 +85,58 @@ internal sealed class OrdinaryGrain([PersistentState("numbers", OrdinaryGrain.Pr
         RequestContext.Set(IPlacementDirector.PlacementHintKey, target);
         MigrateOnIdle();
         return Task.CompletedTask;
+    }
+
+    public Task MigrateSlowly(SiloAddress target, TimeSpan duration)
+    {
+        _deactivationTime = duration;
+        return Migrate(target);
+    }
+
+    public Task Leave()
+    {
+        DeactivateOnIdle();
+        return Task.CompletedTask;
+    }
+
+    public Task Remember(int number)
+    {
+        state.State.All.Add(number);
+        return Task.CompletedTask;
+    }
+
+    public async Task<int[]> Reload()
+    {
+        await state.ReadStateAsync();
+        return [.. state.State.All];
+    }
+
+    public async Task<bool> Cancel(OrdinaryChange change, TimeSpan after)
+    {
+        using var patience = new CancellationTokenSource(after);
+        var changing = change switch
+        {
+            OrdinaryChange.Write => state.WriteStateAsync(patience.Token),
+            OrdinaryChange.Clear => state.ClearStateAsync(patience.Token),
+            _ => this.RegisterOrUpdateReminder("tick", Seconds(60), Seconds(60), patience.Token),
+        };
+        try
+        {
+            await changing;
+            return false;
+        }
+        catch (OperationCanceledException)
+        {
+            return true;
+        }
+    }
+
+    public async Task<bool> Forget()
+    {
+        if (await this.GetReminder("tick") is not { } reminder)
+            return false;
+        await this.UnregisterReminder(reminder);
+        return true;
     }
 
     public Task Remind() => this.RegisterOrUpdateReminder("tick", Seconds(60), Seconds(60));

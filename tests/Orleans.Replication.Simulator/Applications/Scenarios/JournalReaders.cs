@@ -23,6 +23,21 @@ internal static class JournalReaders
     }
 
     [Scenario]
+    public static async Task The_events_after_a_cancelled_clear_are_stored(Simulation sim)
+    {
+        var (writer, reader, _) = await StartAsync(sim);
+        await CallAsync(writer, book => book.Post([1, 2, 3]));
+        foreach (var machine in sim.Machines)
+            machine.Disk.FlushTime = Ms(300);
+
+        sim.Require(await CallAsync(writer, book => book.CancelClear(Ms(100))), "The clear was not cancelled.");
+        var version = await CallAsync(writer, book => book.Post([4, 5]));
+
+        sim.Require(version == 2, $"The journal has {version} events.");
+        await RequireVersionAsync(sim, reader, 2);
+    }
+
+    [Scenario]
     public static async Task A_replay_that_waits_shows_only_whole_batches(Simulation sim)
     {
         var (writer, reader, decoder) = await StartAsync(sim);
@@ -119,6 +134,9 @@ internal interface ICashbook : IGrainWithStringKey
 
     Task<bool> TryPost(int amount);
 
+    /// <summary>Begins to clear the journal, and cancels that. Returns false if the clear has ended before.</summary>
+    Task<bool> CancelClear(TimeSpan after);
+
     Task<int> Look();
 
     Task<int> Refresh();
@@ -140,6 +158,14 @@ internal sealed class CashbookGrain : JournaledGrain<Numbers, Added>, ICashbook
     }
 
     public Task<bool> TryPost(int amount) => RaiseConditionalEvent(new Added(amount));
+
+    public async Task<bool> CancelClear(TimeSpan after)
+    {
+        using var patience = new CancellationTokenSource(after);
+        var clearing = ClearLogAsync(patience.Token);
+        await clearing.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
+        return clearing.IsCanceled;
+    }
 
     public Task<int> Look() => Task.FromResult(Version);
 
