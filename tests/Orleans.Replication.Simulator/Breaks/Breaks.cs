@@ -124,6 +124,8 @@ internal static class Breaks
             nameof(FalseTask), World: "DirectoryLoad.The_removals_of_a_stopping_silo_share_their_commands"),
         new("an outage ends the cleanup of the directory", typeof(Providers.GrainDirectories.RaftGrainDirectory), "IsOutage",
             nameof(False), World: "DirectoryLoad.The_cleanup_continues_after_an_outage"),
+        new("a migrating grain always keeps its state", typeof(Data.MigratingCopies), nameof(Data.MigratingCopies.Distrust),
+            nameof(Nothing), World: "CarriedStates.A_state_that_was_carried_past_another_activation_is_dropped"),
         new("an earlier incarnation stays active", typeof(RaftMembershipTable), "IsEarlierIncarnation", nameof(False),
             World: "Restarts.Silos_start_at_new_addresses_without_waiting_for_the_old_ones"),
     ];
