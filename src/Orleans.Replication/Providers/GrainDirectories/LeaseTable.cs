@@ -65,11 +65,12 @@ internal sealed class LeaseTable(TimeProvider time, IServiceProvider? services =
             return null;
         if (request.Silo.Equals(silos.SiloAddress) || services.GetService<ISiloPeers>()?.Identify([request.Silo])?.Contains(null) == false)
             return $"change the lease of silo {request.Silo}, which has replicas";
+        MembershipTableData? rows = null;
         foreach (var silo in request.Dead.Where(silo => silos.GetApproximateSiloStatus(silo) == SiloStatus.Active))
         {
             // The caller may know of a death before this silo does.
-            var row = await services.GetRequiredService<IMembershipTable>().ReadRowAsync(silo, cancellationToken).ConfigureAwait(false);
-            if (row.TryGet(silo)?.Item1.Status == SiloStatus.Active)
+            rows ??= await services.GetRequiredService<IMembershipTable>().ReadAllAsync(cancellationToken).ConfigureAwait(false);
+            if (rows.TryGet(silo)?.Item1.Status == SiloStatus.Active)
                 return $"end the lease of silo {silo}, which is active";
         }
 
