@@ -15,12 +15,14 @@ public sealed partial record RaftReplicationOptions : RaftOptions
     /// <summary>The configuration section of these options.</summary>
     public const string ConfigurationSection = "Orleans:Replication";
 
+    internal const string DefaultDataDirectory = "data";
+
     /// <summary>
     /// The data folder of this silo, relative to the current directory. It is created when it does not exist. It contains the silo's identity (<c>identity.key</c>) and its replicas
     /// (<c>groups</c>). Two silos must not use the same folder. <c>~</c> and environment variables are expanded, unless a folder with
-    /// the literal name exists. Default: <c>data</c>.
+    /// the literal name exists. Default: <c>data</c>. In production, set an absolute path, so that a new release finds the data.
     /// </summary>
-    public string DataDirectory { get; set; } = "data";
+    public string DataDirectory { get; set; } = DefaultDataDirectory;
 
     /// <summary>
     /// The addresses on which this silo listens for peers, for example <c>/ip4/0.0.0.0/tcp/4001</c>. Port 0 selects a free port. Default: the silo's own address in <see cref="Peers"/>; with

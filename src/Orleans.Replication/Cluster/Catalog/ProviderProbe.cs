@@ -44,7 +44,7 @@ internal sealed class ProviderProbe(Func<IReadOnlyList<ProviderProbe.Resolved>> 
     /// </summary>
     public bool IsUsedThroughOther => _isUsed && !All.Any(provider => provider.IsOwn);
 
-    /// <summary>The class that grains get, if it is one of Orleans' storage providers. Those wrap no other one.</summary>
+    /// <summary>The class that grains get, if it is one of Orleans' storage providers or reminder tables. Those wrap no other one.</summary>
     public Type? OrleansProvider => All is [var first, ..] && All.All(provider => provider.IsOfOrleans) ? first.Class : null;
 
     public StateArrivals States { get; } = new();
@@ -214,6 +214,8 @@ internal sealed class ProviderProbe(Func<IReadOnlyList<ProviderProbe.Resolved>> 
     {
         private static readonly string[] Stores = ["Memory", "Redis", "AdoNet", "AzureStorage", "Cosmos", "DynamoDB"];
 
-        public bool IsOfOrleans { get; } = Stores.Any(store => Class.Assembly.GetName().Name == $"Orleans.Persistence.{store}");
+        // The reminder table in memory is in the assembly Orleans.Reminders itself.
+        public bool IsOfOrleans { get; } = Class.Assembly.GetName().Name is var assembly && (assembly == "Orleans.Reminders"
+            || Stores.Any(store => assembly == $"Orleans.Persistence.{store}" || assembly == $"Orleans.Reminders.{store}"));
     }
 }

@@ -185,6 +185,13 @@ internal sealed partial class SettingDoubts(
         return null;
     }
 
+    /// <summary>The images of .NET set the first variable, and Kubernetes sets the second one.</summary>
+    private bool IsInContainer() =>
+        ReadVariable("DOTNET_RUNNING_IN_CONTAINER")?.ToUpperInvariant() is "TRUE" or "1"
+        || !string.IsNullOrEmpty(ReadVariable("KUBERNETES_SERVICE_HOST"));
+
+    private string? ReadVariable(string name) => configuration?[name] ?? Environment.GetEnvironmentVariable(name);
+
     /// <summary>Finds settings that work, but may surprise.</summary>
     private IEnumerable<string> FindNotes()
     {
@@ -197,6 +204,14 @@ internal sealed partial class SettingDoubts(
         {
             yield return $"DataDirectory is the existing folder {SettingText.Show(Path.GetFullPath(value.DataDirectory))}, with this "
                 + "literal name. To use another path, stop the silo, move the folder there, and then change the setting.";
+        }
+
+        if (value.DataDirectory == RaftReplicationOptions.DefaultDataDirectory && (value.Discovery.Count > 0 || IsInContainer())
+            && !GroupFolder.Exists(value.DataDirectory, ReplicationGroups.Default))
+        {
+            yield return $"This silo starts without data in {SettingText.Show(Path.GetFullPath(value.DataDirectory))}, the default "
+                + "folder below the current directory. A release in another folder, or in a new container, would start empty again. "
+                + "Set DataDirectory to an absolute path on a disk or volume that outlasts deployments.";
         }
 
         if (value.JoinAddresses.Count > 0 && value.IsAssigned(nameof(value.Voters)))
