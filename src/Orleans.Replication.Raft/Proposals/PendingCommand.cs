@@ -218,7 +218,10 @@ internal sealed class QueueSpace(long maxCommands, long maxBytes, HeapBudget.Sha
     public long Bytes => Volatile.Read(ref _bytes);
 
     /// <summary>True if <see cref="TryTake"/> would refuse a command of any size.</summary>
-    public bool IsFull => Commands > 0 && (Commands >= maxCommands || Bytes > maxBytes || heap?.HasRoomFor(MinHeapBytes) == false);
+    public bool IsFull => Commands > 0 && (Commands >= maxCommands || Bytes > maxBytes || !HasHeapFor(0));
+
+    /// <summary>False if the queues of all groups have used up their share of the heap.</summary>
+    public bool HasHeapFor(long bytes) => heap?.HasRoomFor(Math.Max(bytes, MinHeapBytes)) != false;
 
     /// <summary>Adds a command. Returns false if a limit is reached.</summary>
     public bool TryTake(long bytes)
@@ -255,4 +258,16 @@ internal sealed class QueueSpace(long maxCommands, long maxBytes, HeapBudget.Sha
         Interlocked.Decrement(ref _commands);
         Interlocked.Add(ref _bytes, -bytes);
     }
+}
+
+/// <summary>The reason why a queue has refused a command.</summary>
+internal enum QueueLimit
+{
+    /// <summary>The queue has room again, so the reason is no longer known.</summary>
+    Passed,
+    Proposals,
+    Bytes,
+    Pace,
+    Heap,
+    Time,
 }

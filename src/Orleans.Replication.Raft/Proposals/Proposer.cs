@@ -108,7 +108,7 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
         using (var activity = Tracing.StartProposal(_options.Name, command))
         {
             if (activity is not null)
-                Tracing.Fail(activity, Busy());
+                Tracing.Fail(activity, Busy(bytes));
         }
 
         return RefuseAsync<CommandResult>(static message => new GroupBusyException(message), bytes);
@@ -129,7 +129,8 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
         _metrics?.Proposed(ProposalOutcome.Busy, TimeSpan.Zero);
         Volatile.Write(ref _refusedAt, _time.GetTimestamp());
         var (commands, bytes) = (_space.Commands, _space.Bytes);
-        return _refusals.RefuseAsync<T>(() => toError(DescribeBusy(commands, bytes)), commandBytes);
+        var limit = FindReachedLimit(commands, bytes, commandBytes);
+        return _refusals.RefuseAsync<T>(() => toError(DescribeBusy(commands, bytes, limit)), commandBytes);
     }
 
     /// <summary>Runs a command that has its space in the queue.</summary>
@@ -163,7 +164,7 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
                 if (caller is not null)
                     throw new CallerSessionEndedException(_options.Name);
                 if (!_space.TryTake(PendingCommand.BytesOf(command)))
-                    throw Busy();
+                    throw Busy(PendingCommand.BytesOf(command));
             }
         }
         catch (Exception e)
@@ -289,16 +290,32 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
             ? pending
             : _ofCallers.GetValueOrDefault((session, sequence));
 
-    private GroupBusyException Busy() => new(DescribeBusy(_space.Commands, _space.Bytes));
+    private GroupBusyException Busy(long commandBytes) => Busy(FindReachedLimit(_space.Commands, _space.Bytes, commandBytes));
 
-    private string DescribeBusy(long commands, long bytes) =>
-        $"Group '{_options.Name}' is busy: {commands} proposals with {bytes} bytes are waiting on this member. "
-        + $"The limits are {_options.MaxQueuedProposals} proposals ({nameof(_options.MaxQueuedProposals)}) and "
-        + $"{_options.MaxQueuedBytes} bytes ({nameof(_options.MaxQueuedBytes)}), or less if the heap is small. "
-        + (_pace.MaxCommands is var paced && paced < _options.MaxQueuedProposals
-            ? $"At its present speed, the group takes only {paced} proposals. "
-            : "")
-        + "Nothing was written. Retry with an increasing delay.";
+    private GroupBusyException Busy(QueueLimit limit) => new(DescribeBusy(_space.Commands, _space.Bytes, limit));
+
+    private QueueLimit FindReachedLimit(long commands, long bytes, long commandBytes) =>
+        commands >= _options.MaxQueuedProposals ? QueueLimit.Proposals
+        : bytes + commandBytes > _options.MaxQueuedBytes ? QueueLimit.Bytes
+        : commands >= _pace.MaxCommands ? QueueLimit.Pace
+        : !_space.HasHeapFor(commandBytes) ? QueueLimit.Heap
+        : QueueLimit.Passed;
+
+    private string DescribeBusy(long commands, long bytes, QueueLimit limit)
+    {
+        var reason = limit switch
+        {
+            QueueLimit.Proposals => $"The limit is {_options.MaxQueuedProposals} proposals ({nameof(_options.MaxQueuedProposals)}).",
+            QueueLimit.Bytes => $"The limit is {_options.MaxQueuedBytes} bytes ({nameof(_options.MaxQueuedBytes)}).",
+            QueueLimit.Pace => "At its present speed, the group cannot finish more of them in time.",
+            QueueLimit.Heap => "The queues of this process have used up their share of the heap.",
+            QueueLimit.Time => "This one has waited too long to get its result within "
+                + $"{_options.ProposalTimeout} ({nameof(_options.ProposalTimeout)}).",
+            _ => "The queue was full a moment ago.",
+        };
+        return $"Group '{_options.Name}' is busy: {commands} proposals with {bytes} bytes are waiting on this member. {reason} "
+            + "Nothing was written. Retry with an increasing delay.";
+    }
 
     private void RefuseLate(PendingCommand pending)
     {
@@ -308,7 +325,8 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
         Volatile.Write(ref _refusedAt, _time.GetTimestamp());
 
         // Another attempt may have begun since the caller has checked.
-        pending.TrySetException(pending.InDoubt == 0 ? Busy() : Unknown(pending, "the group is too busy to finish it in time"));
+        pending.TrySetException(
+            pending.InDoubt == 0 ? Busy(QueueLimit.Time) : Unknown(pending, "the group is too busy to finish it in time"));
     }
 
     private PendingCommand Register(Command command, long began, long deadline, Activity? activity, CallerNumber? caller)

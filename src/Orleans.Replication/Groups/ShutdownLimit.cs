@@ -60,7 +60,7 @@ internal sealed class ShutdownLimit(IOptions<RaftReplicationOptions> options, [S
 
         var limit = Timeout;
         if (_lostMajority && !group.HasLeader)
-            throw TimedOut(limit, null);
+            throw new TimeoutException("The silo is stopping, and does not wait again: an earlier access has failed, and it knows no leader.");
 
         using var timeout = new CancellationTokenSource(limit, time);
         using var linked = CancellationTokenSource.CreateLinkedTokenSource(timeout.Token, cancellationToken);
@@ -73,7 +73,7 @@ internal sealed class ShutdownLimit(IOptions<RaftReplicationOptions> options, [S
         catch (OperationCanceledException e) when (timeout.IsCancellationRequested && !cancellationToken.IsCancellationRequested)
         {
             LoseMajority();
-            throw TimedOut(limit, e);
+            throw TimedOut(group, limit, e);
         }
         catch (ReplicationUnavailableException)
         {
@@ -88,8 +88,13 @@ internal sealed class ShutdownLimit(IOptions<RaftReplicationOptions> options, [S
         MajorityLost?.Invoke();
     }
 
-    private static TimeoutException TimedOut(TimeSpan limit, Exception? cause) =>
-        new($"The group was not available within {limit} while the silo was stopping: it has lost its majority.", cause);
+    private static TimeoutException TimedOut(IGroupClient group, TimeSpan limit, Exception cause)
+    {
+        var finding = group.HasLeader
+            ? "As far as this silo knows, the group has a leader. It may be slow or overloaded."
+            : "This silo knows no leader, so the group may have lost its majority.";
+        return new($"The group did not answer within {limit} (ShutdownTimeout) while the silo was stopping. {finding}", cause);
+    }
 
     private Task BeginAsync(CancellationToken cancellationToken)
     {

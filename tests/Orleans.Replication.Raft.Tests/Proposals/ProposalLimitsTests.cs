@@ -19,6 +19,8 @@ public sealed class ProposalLimitsTests
         var waiting = Enumerable.Range(0, Limit).Select(i => alone.Group.ProposeAsync(KeyValueTable.Put("waits-" + i, "value"), enough.Token).AsTask()).ToList();
         var refused = await Assert.ThrowsAsync<GroupBusyException>(() => alone.Group.ProposeAsync(KeyValueTable.Put("refused", "value")).AsTask());
         Assert.Contains("busy: 10 proposals", refused.Message, StringComparison.Ordinal);
+        Assert.Contains("MaxQueuedProposals", refused.Message, StringComparison.Ordinal);
+        Assert.DoesNotContain("MaxQueuedBytes", refused.Message, StringComparison.Ordinal);
 
         await enough.CancelAsync();
         foreach (var cancelled in waiting)
@@ -46,6 +48,8 @@ public sealed class ProposalLimitsTests
         var waiting = Enumerable.Range(0, 2).Select(i => member.Group.ProposeAsync(KeyValueTable.Put("key-" + i, large)).AsTask()).ToList();
         var refused = await Assert.ThrowsAsync<GroupBusyException>(() => member.Group.ProposeAsync(KeyValueTable.Put("c", large)).AsTask());
         Assert.Contains("busy", refused.Message, StringComparison.Ordinal);
+        Assert.Contains("MaxQueuedBytes", refused.Message, StringComparison.Ordinal);
+        Assert.DoesNotContain("MaxQueuedProposals", refused.Message, StringComparison.Ordinal);
 
         cluster.Network.Heal();
         await Task.WhenAll(waiting);

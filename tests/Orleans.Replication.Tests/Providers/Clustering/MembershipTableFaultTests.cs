@@ -138,6 +138,30 @@ public sealed class MembershipTableFaultTests
     }
 
     [Fact]
+    public async Task A_slow_group_with_a_leader_is_not_said_to_have_lost_its_majority()
+    {
+        var options = new RaftReplicationOptions { ShutdownTimeout = TimeSpan.FromMilliseconds(1) };
+        var limit = new ShutdownLimit(Options.Create(options), TimeProvider.System);
+        var lifecycle = new SiloLifecycleSubject(NullLogger<SiloLifecycleSubject>.Instance);
+        limit.Participate(lifecycle);
+        await lifecycle.OnStart();
+        await lifecycle.OnStop();
+        await using var group = await TestGroup.StartAsync(1);
+        var leader = await group.WaitForLeaderAsync();
+
+        var error = await Assert.ThrowsAsync<TimeoutException>(() => limit.LimitAsync(leader.Client, 0, NeverAsync, default).AsTask());
+
+        Assert.Contains("has a leader", error.Message, StringComparison.Ordinal);
+        Assert.DoesNotContain("majority", error.Message, StringComparison.Ordinal);
+
+        static async ValueTask<int> NeverAsync(IGroupClient group, int result, CancellationToken cancellationToken)
+        {
+            await Task.Delay(Timeout.Infinite, cancellationToken);
+            return result;
+        }
+    }
+
+    [Fact]
     public async Task A_caller_that_cancels_while_the_silo_stops_gets_a_cancellation()
     {
         var limit = new ShutdownLimit(Options.Create(new RaftReplicationOptions { ShutdownTimeout = TimeSpan.FromMinutes(1) }), TimeProvider.System);
