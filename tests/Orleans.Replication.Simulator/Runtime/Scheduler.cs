@@ -72,6 +72,13 @@ internal sealed class Scheduler
         return done.Task;
     }
 
+    /// <summary>Lets the current step use processor time. No other step runs meanwhile, in any process.</summary>
+    public void Compute(TimeSpan duration)
+    {
+        _now += duration.Ticks * 100;
+        Activate(Running);
+    }
+
     /// <summary>Treats the current step as blocked. Work that it queues starts when <paramref name="wait"/> calls back.</summary>
     public void Block(Action<Action> wait) =>
         _blocked = _blocked is { } first ? then => first(() => wait(then)) : wait;
