@@ -1,5 +1,6 @@
 using Microsoft.Extensions.Logging;
 using Orleans.Replication.Raft.Engine;
+using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Raft.Replica;
 using Orleans.Replication.Raft.Storage;
 
@@ -46,7 +47,7 @@ public sealed partial class RaftGroup
         }
         catch (RaftStorageException e) when (e.IsDamage && MayQuarantine)
         {
-            MoveAside(e.Message);
+            MoveAside(e.Message, e.Code);
             await OpenReplicaAsync(cancellationToken).ConfigureAwait(false);
         }
         catch (RaftStorageException e) when (e.IsDamage)
@@ -131,7 +132,7 @@ public sealed partial class RaftGroup
             try
             {
                 if (!isMoved)
-                    MoveAside(fault);
+                    MoveAside(fault, failed.Health.Damage);
                 isMoved = true;
                 if (kind == FaultKind.Disk)
                     await WaitForDiskAsync(_stopping).ConfigureAwait(false);
@@ -162,9 +163,9 @@ public sealed partial class RaftGroup
         while (refusal is not null);
     }
 
-    private void MoveAside(string reason)
+    private void MoveAside(string reason, DamageCode code)
     {
-        var target = GroupFolder.MoveAside(_node, _options, reason, _time.GetUtcNow());
+        var target = GroupFolder.MoveAside(_node, _options, new(reason, code), _time.GetUtcNow());
         LogQuarantined(Name, target, reason);
     }
 

@@ -12,13 +12,6 @@ internal static class QuarantineUndo
 {
     private const string MembersName = "members";
 
-    /// <summary>
-    /// Parts of the reasons that a check of the files can disprove. It cannot disprove the others: a diverged state and an older
-    /// copy of the folder have right checksums, and the damaged part of a log may have been overwritten since.
-    /// </summary>
-    private static readonly string[] DisprovableReasons =
-        ["The state cannot be ", "The state on disk cannot be read", "The state in '", "' is missing, but '", "the file 'members', which"];
-
     /// <summary>Undoes the last quarantine of a group, or completes an interrupted undo.</summary>
     /// <returns>The path that the quarantine folder had.</returns>
     /// <exception cref="RaftStorageException">It is not safe, or the folder is in use. Nothing was changed.</exception>
@@ -91,9 +84,9 @@ internal static class QuarantineUndo
 
     private static void RequireIntact(HeldFolder folder, string quarantine, CancellationToken cancellationToken)
     {
-        var reason = File.ReadAllText(Path.Combine(quarantine, Quarantine.ReasonName));
-        if (!DisprovableReasons.Any(part => reason.Contains(part, StringComparison.Ordinal)))
-            throw Refusal($"Checksums cannot prove that the files in '{quarantine}' are right. They were moved for this reason: {reason}");
+        var reason = QuarantineReason.Read(Path.Combine(quarantine, Quarantine.ReasonName));
+        if (!reason.IsDisprovable)
+            throw Refusal($"Checksums cannot prove that the files in '{quarantine}' are right. They were moved for this reason: {reason.Text}");
 
         using var inside = folder.Inside(quarantine);
         var members = MembersFile.Read(inside.Members)!;

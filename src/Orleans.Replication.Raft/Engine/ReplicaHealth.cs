@@ -1,6 +1,7 @@
 using Microsoft.Extensions.Logging;
 using Orleans.Replication.Raft.Diagnostics;
 using Orleans.Replication.Raft.Log;
+using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Raft.Wire;
 
 namespace Orleans.Replication.Raft.Engine;
@@ -30,6 +31,9 @@ internal sealed partial class ReplicaHealth
     /// <summary>The kind of the failure. It decides how the replica can be repaired.</summary>
     public FaultKind Kind { get; private set; }
 
+    /// <summary>For <see cref="FaultKind.Damage"/>: which files are damaged.</summary>
+    public DamageCode Damage { get; private set; }
+
     /// <summary>Takes the replica out of service. Only the first reason is kept.</summary>
     public void Fail(string reason, Exception? exception = null) => Fail(reason, FaultKinds.Of(exception), exception);
 
@@ -39,6 +43,7 @@ internal sealed partial class ReplicaHealth
         var fault = exception is null ? reason : $"{reason} {exception.GetType().Name}: {exception.Message}";
         if (Interlocked.CompareExchange(ref _fault, fault, null) is not null)
             return;
+        Damage = FaultKinds.DamageOf(exception);
         Kind = kind;
         LogOutOfService(exception, _group, reason, kind);
         Failed?.Invoke();
@@ -75,5 +80,12 @@ internal static class FaultKinds
         // DotNext reports in this way what has ended one of its transitions, for example a failed flush of a vote.
         System.Diagnostics.UnreachableException { InnerException: { } cause } => Of(cause),
         _ => FaultKind.Failure,
+    };
+
+    public static DamageCode DamageOf(Exception? exception) => exception switch
+    {
+        RaftStorageException storage => storage.Code,
+        AggregateException or System.Diagnostics.UnreachableException => DamageOf(exception.InnerException),
+        _ => DamageCode.Other,
     };
 }

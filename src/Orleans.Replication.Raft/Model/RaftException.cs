@@ -1,3 +1,5 @@
+using Orleans.Replication.Raft.Model;
+
 namespace Orleans.Replication.Raft;
 
 /// <summary>The base class of this package's exceptions.</summary>
@@ -53,6 +55,9 @@ public sealed class RaftStorageException(string message, Exception? innerExcepti
     /// </summary>
     public bool IsDamage { get; private init; }
 
+    /// <summary>Which files are damaged, as far as an undo of their quarantine needs to know.</summary>
+    internal DamageCode Code { get; private init; }
+
     /// <summary>True if newer software has written the data. It must not be reported as damaged.</summary>
     internal bool IsNewer { get; private init; }
 
@@ -64,4 +69,8 @@ public sealed class RaftStorageException(string message, Exception? innerExcepti
 
     /// <summary>Creates an exception with <see cref="IsDamage"/> set.</summary>
     internal static RaftStorageException Damage(string message, Exception? innerException = null) => new(message, innerException) { IsDamage = true };
+
+    /// <inheritdoc cref="Damage(string, Exception?)"/>
+    internal static RaftStorageException Damage(DamageCode code, string message, Exception? innerException = null) =>
+        new(message, innerException) { IsDamage = true, Code = code };
 }

@@ -431,7 +431,7 @@ internal sealed partial class GroupReplica : IAsyncDisposable
         {
             if (options.OnDamage == DamagePolicy.Refuse || State.Position.Index < index)
                 throw damage;
-            var target = Quarantine.Move(folder.Path, [path], damage.Message, time.GetUtcNow());
+            var target = Quarantine.Move(folder.Path, [path], new(damage.Message, DamageCode.Other), time.GetUtcNow());
             LogSnapshotReplaced(Options.Name, target, damage.Message);
         }
 

@@ -583,7 +583,9 @@ internal static class ManifestFile
         for (var start = 0L; file.ReadAtLeast(block, BlockBytes, throwOnEndOfStream: false) is > 0 and var length; start += BlockBytes)
         {
             if (FindDamage(block.AsSpan(0, length)) is >= 0 and var offset)
-                throw RaftStorageException.Damage($"The state in '{folder}' is damaged: the record at byte {start + offset} of '{name}' has a wrong checksum.");
+                throw RaftStorageException.Damage(
+                    DamageCode.StateFiles,
+                    $"The state in '{folder}' is damaged: the record at byte {start + offset} of '{name}' has a wrong checksum.");
         }
     }
 

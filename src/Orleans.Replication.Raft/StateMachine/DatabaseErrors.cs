@@ -1,4 +1,5 @@
 using System.Text.RegularExpressions;
+using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Raft.Storage;
 
 namespace Orleans.Replication.Raft.StateMachine;
@@ -15,7 +16,7 @@ internal static partial class DatabaseErrors
     /// <param name="inner">The exception with this text, if there is one.</param>
     public static Exception Of(string what, string error, string folder, Exception? inner = null) =>
         IsCorruption(error) || NamesMissingFile(error, folder)
-            ? RaftStorageException.Damage($"{what}: {error}", inner)
+            ? RaftStorageException.Damage(DamageCode.StateFiles, $"{what}: {error}", inner)
             : new IOException($"{what}: {error}", inner);
 
     /// <summary>True if a checkpoint has failed at a hard link.</summary>

@@ -105,7 +105,7 @@ internal sealed class StateStore : IDisposable
         }
         else if (Directory.EnumerateDirectories(folder).Any())
         {
-            throw RaftStorageException.Damage($"'{pointer}' is missing, but '{folder}' contains data.");
+            throw RaftStorageException.Damage(DamageCode.StateFiles, $"'{pointer}' is missing, but '{folder}' contains data.");
         }
         else
         {

@@ -51,7 +51,7 @@ internal sealed class GroupFolder : IDisposable
 
     /// <summary>Moves all files of a group to quarantine.</summary>
     /// <returns>The path of the quarantine folder.</returns>
-    public static string MoveAside(RaftNodeOptions node, RaftGroupOptions group, string reason, DateTimeOffset now)
+    public static string MoveAside(RaftNodeOptions node, RaftGroupOptions group, QuarantineReason reason, DateTimeOffset now)
     {
         var path = PathOf(node.DataDirectory, group.Name);
         using var @lock = TakeLock(path);
@@ -430,7 +430,7 @@ internal sealed class GroupFolder : IDisposable
         if (!IsEmpty(path))
         {
             throw RaftStorageException.Damage(
-                $"'{path}' contains data, but the file 'members', which names the owner, is missing.");
+                DamageCode.MembersMissing, $"'{path}' contains data, but the file 'members', which names the owner, is missing.");
         }
     }
 
@@ -474,18 +474,18 @@ internal static class Quarantine
 
     /// <summary>Moves all files of a group's folder to quarantine. The caller must have locked the folder.</summary>
     /// <returns>The path of the quarantine folder.</returns>
-    public static string MoveAll(string folder, string reason, DateTimeOffset now) =>
+    public static string MoveAll(string folder, QuarantineReason reason, DateTimeOffset now) =>
         Move(folder, [.. Directory.EnumerateFileSystemEntries(folder).Where(path => !IsQuarantine(path) && Path.GetFileName(path) != LockName)], reason, now);
 
     /// <summary>Moves some files or folders of a group's folder to quarantine.</summary>
     /// <returns>The path of the quarantine folder.</returns>
-    public static string Move(string folder, IReadOnlyList<string> paths, string reason, DateTimeOffset now)
+    public static string Move(string folder, IReadOnlyList<string> paths, QuarantineReason reason, DateTimeOffset now)
     {
         var target = Path.Combine(folder, Prefix + now.UtcDateTime.ToString("yyyyMMdd'T'HHmmssfff'Z'", CultureInfo.InvariantCulture));
         while (Directory.Exists(target))
             target += "-again";
         PrivateFile.CreateFolder(target);
-        DurableFile.WriteText(Path.Combine(target, ReasonName), reason);
+        DurableFile.WriteText(Path.Combine(target, ReasonName), reason.Format());
         foreach (var path in paths)
             Renames.Move(path, Path.Combine(target, Path.GetFileName(path)));
         DurableFile.SyncFolder(target);
@@ -495,7 +495,8 @@ internal static class Quarantine
 
     /// <summary>Returns the reasons of all quarantine folders that still exist.</summary>
     public static IEnumerable<string> ReadReasons(string folder) =>
-        Directory.EnumerateDirectories(folder).Where(IsQuarantine).Select(path => Path.Combine(path, ReasonName)).Where(File.Exists).Select(File.ReadAllText);
+        Directory.EnumerateDirectories(folder).Where(IsQuarantine).Select(path => Path.Combine(path, ReasonName)).Where(File.Exists)
+            .Select(path => QuarantineReason.Read(path).Text);
 
     /// <summary>Returns the reason of the last quarantine folder; null if there is none.</summary>
     public static string? ReadReason(string folder)
@@ -504,7 +505,7 @@ internal static class Quarantine
         if (last is null)
             return null;
         var reason = Path.Combine(last, ReasonName);
-        return File.Exists(reason) ? File.ReadAllText(reason) : $"see '{last}'";
+        return File.Exists(reason) ? QuarantineReason.Read(reason).Text : $"see '{last}'";
     }
 
     /// <summary>Refuses to open a folder that has only a part of its files.</summary>

@@ -54,7 +54,7 @@ public sealed class QuarantineUndoTests
         AssertRefused(member, "newer votes or writes");
 
         // The clock has gone back, so the later quarantine has the earlier name.
-        var last = Quarantine.MoveAll(FolderOf(member), LinkFailure, DateTimeOffset.UnixEpoch);
+        var last = Quarantine.MoveAll(FolderOf(member), new(LinkFailure, DamageCode.StateFiles), DateTimeOffset.UnixEpoch);
         Assert.Equal(last, Undo(member));
         Assert.Equal(first, Assert.Single(Quarantines(member)));
     }
@@ -89,12 +89,30 @@ public sealed class QuarantineUndoTests
     }
 
     [Fact]
+    public async Task The_code_of_a_reason_decides_and_not_its_words()
+    {
+        await using var cluster = await StartAsync();
+        var member = cluster.Followers.First();
+        await member.StopAsync();
+        var quarantine = Quarantine.MoveAll(FolderOf(member), new(LinkFailure, DamageCode.Other), DateTimeOffset.UnixEpoch);
+        var file = Path.Combine(quarantine, Quarantine.ReasonName);
+        Assert.Equal(LinkFailure, Quarantine.ReadReason(FolderOf(member)));
+        AssertRefused(member, "Checksums cannot prove");
+
+        await File.WriteAllTextAsync(file, $"{LinkFailure}\nCode: OfALaterRelease");
+        AssertRefused(member, "Checksums cannot prove");
+
+        await File.WriteAllTextAsync(file, "Other words.\r\nCode: StateFiles\r\n");
+        Assert.Equal(quarantine, Undo(member));
+    }
+
+    [Fact]
     public async Task An_interrupted_undo_stops_the_start_until_it_is_completed()
     {
         await using var cluster = await StartAsync();
         var member = cluster.Followers.First();
         await member.StopAsync();
-        var quarantine = Quarantine.MoveAll(FolderOf(member), LinkFailure, DateTimeOffset.UnixEpoch);
+        var quarantine = Quarantine.MoveAll(FolderOf(member), new(LinkFailure, DamageCode.StateFiles), DateTimeOffset.UnixEpoch);
         await File.WriteAllTextAsync(Path.Combine(FolderOf(member), Quarantine.UndoMarkName), Path.GetFileName(quarantine));
         Directory.Move(Path.Combine(quarantine, "state"), Path.Combine(FolderOf(member), "state"));
 
@@ -123,7 +141,7 @@ public sealed class QuarantineUndoTests
             cluster.Network.Isolate(member.Id, cluster.Ids);
         foreach (var member in members)
         {
-            member.Group.Replica!.Health.Fail("Its state failed.", RaftStorageException.Damage(LinkFailure));
+            member.Group.Replica!.Health.Fail("Its state failed.", RaftStorageException.Damage(DamageCode.StateFiles, LinkFailure));
             await Eventually.TrueAsync("the quarantine", () => member.Group.GetStatus() is { Fault: null, Quarantine: not null });
             await member.StopAsync();
         }
