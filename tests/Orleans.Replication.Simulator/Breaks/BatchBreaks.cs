@@ -18,8 +18,9 @@ internal static class BatchBreaks
             Of(nameof(BatchedStates.Operations_that_throw_or_delete_harm_no_other))),
         new("batch: it runs again after a lost reply", typeof(CommandEvaluator), "IsNew", nameof(AlwaysNew),
             Of(nameof(BatchedStates.A_batch_whose_reply_is_lost_runs_once))) { Rule = Rules.ExactlyOnce },
-        new("batch: a dropped run uses up the time of the next parts", typeof(BatchClock), nameof(BatchClock.EndRun), nameof(Breaks.Nothing),
-            $"{nameof(RefusalsInBatches)}.{nameof(RefusalsInBatches.Slow_operations_keep_half_of_their_rate)}"),
+        new("batch: a dropped run uses up the time of the next parts", typeof(BatchClock), nameof(BatchClock.EndRun),
+            nameof(Breaks.Nothing),
+            $"{nameof(RefusalsInBatches)}.{nameof(RefusalsInBatches.Slow_operations_keep_half_of_their_rate)}.OneKey"),
         new("batch: the tables keep the objects of the last value", typeof(ReferenceTables.Loan), "Dispose", nameof(KeepIds),
             $"{nameof(LargeBatchedStates)}.{nameof(LargeBatchedStates.A_state_of_many_objects_stays_whole_under_a_new_leader)}")
         {
