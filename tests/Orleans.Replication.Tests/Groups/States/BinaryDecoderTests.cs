@@ -38,6 +38,7 @@ public sealed class BinaryDecoderTests
     [InlineData(1)]
     [InlineData(70)]
     [InlineData(100_000)]
+    [Trait("Takes", "medium")]
     public void A_state_of_any_size_is_read(int bids) => AssertBids(bids, Edit(Auction(bids)));
 
     [Fact]
@@ -75,6 +76,7 @@ public sealed class BinaryDecoderTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public void A_chain_that_is_too_long_for_the_stack_is_refused()
     {
         var bids = Auction(200_000).Kept;
