@@ -27,12 +27,15 @@ internal static class BinaryDecoder
         Decode(sessions, sessions.CodecProvider.GetCodec<T>(), new(bytes));
 
     /// <inheritdoc cref="Decode{T}(SerializerSessionPool, ReadOnlyMemory{byte})"/>
-    public static T? Decode<T>(SerializerSessionPool sessions, IFieldCodec<T> codec, in ReadOnlySequence<byte> bytes)
+    /// <param name="classes">For a value that names no classes itself: those that it refers to by their numbers.</param>
+    public static T? Decode<T>(
+        SerializerSessionPool sessions, IFieldCodec<T> codec, in ReadOnlySequence<byte> bytes, List<Type?>? classes = null)
     {
         WatchedBytes? watched = null;
         try
         {
             using var session = sessions.GetSession();
+            classes?.ForEach(session.ReferencedTypes.RecordReferencedType);
             if (bytes.IsSingleSegment && !bytes.FirstSpan.ContainsAnyInRange(FirstReferenceTag, LastReferenceTag))
                 return DecodeOwn(session, codec, bytes.FirstSpan);
             watched = WatchedBytes.Over(bytes, out var input);
@@ -47,7 +50,7 @@ internal static class BinaryDecoder
                 throw;
         }
 
-        return DecodeGuarded(sessions, codec, bytes.Whole());
+        return DecodeGuarded(sessions, codec, bytes.Whole(), classes);
     }
 
     /// <summary>Decodes a value that this process has just written, so that no member is skipped.</summary>
@@ -60,9 +63,11 @@ internal static class BinaryDecoder
 
     /// <summary>Decodes a value with any number of levels. That is slow, because each field is examined.</summary>
     /// <exception cref="InsufficientExecutionStackException">The stack is too small for it.</exception>
-    public static T? DecodeGuarded<T>(SerializerSessionPool sessions, IFieldCodec<T> codec, ReadOnlyMemory<byte> bytes)
+    public static T? DecodeGuarded<T>(
+        SerializerSessionPool sessions, IFieldCodec<T> codec, ReadOnlyMemory<byte> bytes, List<Type?>? classes = null)
     {
         using var session = sessions.GetSession();
+        classes?.ForEach(session.ReferencedTypes.RecordReferencedType);
         using var stream = new ReplayStream(bytes, session);
         var reader = Reader.Create(stream, session);
         return codec.ReadValue(ref reader, reader.ReadFieldHeader());

@@ -56,7 +56,11 @@ internal sealed class EventList
             Write(ref writer, EventAt(indexes[place]), idDelta: place == 0 ? 1u : 0, copy);
         writer.WriteEndObject();
         writer.Commit();
-        return BinaryDecoder.Decode<List<object?>>(_serializer.SessionPool, buffer.WrittenMemory)!;
+
+        // The classes keep their numbers, because a member of the type Type can have such a number within its bytes.
+        var codec = session.CodecProvider.GetCodec<List<object?>>();
+        var classes = _classes.ConvertAll(one => one.Type);
+        return BinaryDecoder.Decode(_serializer.SessionPool, codec, new(buffer.WrittenMemory), classes)!;
     }
 
     private Node EventAt(int index) => _fields[0].Members[index + 1];
@@ -119,10 +123,11 @@ internal sealed class EventList
         if (ClassOf(typed) is (null, var name))
             copy.Unknown.Add(name);
         var wire = isFirstUse ? content.Tag.WireType : WireType.Reference;
-        var type = typed.Schema == SchemaType.WellKnown
-            ? writer.Session.WellKnownTypes.GetWellKnownType(typed.TypeId)
-            : ClassOf(typed)?.Type;
-        writer.WriteFieldHeader(idDelta, expectedType: null, type, wire);
+        writer.WriteByte((byte)((uint)wire | (uint)typed.Schema | Math.Min(idDelta, Tag.FieldIdCompleteMask)));
+        if (idDelta > Tag.MaxEmbeddedFieldIdDelta)
+            writer.WriteVarUInt32(idDelta);
+        if (typed.Schema != SchemaType.Expected)
+            writer.WriteVarUInt32(typed.TypeId);
         if (!isFirstUse)
         {
             writer.WriteVarUInt32(copy.Numbers[content]);
