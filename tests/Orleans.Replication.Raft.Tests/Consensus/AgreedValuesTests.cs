@@ -50,6 +50,16 @@ public sealed class AgreedValuesTests
         AssertKept(new ConcurrentDictionary<string, int>(Enumerable.Range(0, 200).ToDictionary(i => $"k{i}")));
     }
 
+    /// <summary>The <c>Equals</c> of a record with a link to its parent would overflow the stack.</summary>
+    [Fact]
+    public void The_check_does_not_call_the_Equals_of_the_application()
+    {
+        var root = new Tree { Children = [new()] };
+        root.OnDeserialized();
+
+        AssertKept(root);
+    }
+
     [Fact]
     public void Own_options_need_no_resolver_and_stay_changeable()
     {
@@ -209,5 +219,18 @@ public sealed class AgreedValuesTests
     private sealed record Lower(int By) : IConsensusOperation<Limit>
     {
         public Limit ApplyTo(Limit state, in ApplyContext context) => state with { Value = state.Value - By };
+    }
+
+    public sealed record Tree : IJsonOnDeserialized
+    {
+        public List<Tree> Children { get; set; } = [];
+
+        internal Tree? First { get; private set; }
+
+        public void OnDeserialized() => First = Children.FirstOrDefault();
+
+        public bool Equals(Tree? other) => throw new InsufficientExecutionStackException();
+
+        public override int GetHashCode() => 0;
     }
 }
