@@ -33,7 +33,7 @@ public sealed class ConstructorAnalyzer : DiagnosticAnalyzer
             return;
         var constructors = type.InstanceConstructors.Where(constructor => !constructor.IsImplicitlyDeclared).ToList();
         if (types.IsState(type) && !type.IsAbstract && constructors.Count > 0 && !constructors.Any(RunsForMissingState)
-            && FindDefault(type, constructors) is { } skipped)
+            && InitialValues.FindFirst(type) is { } skipped)
             context.ReportDiagnostic(Diagnostic.Create(Rules.DefaultIsSkipped, type.Locations[0], type.Name, skipped.Name));
 
         var lost = constructors.Where(IsPrimary).SelectMany(constructor => constructor.Parameters)
@@ -47,22 +47,4 @@ public sealed class ConstructorAnalyzer : DiagnosticAnalyzer
 
     private static bool RunsForMissingState(IMethodSymbol constructor) => constructor.Parameters.IsEmpty
         || (constructor.DeclaredAccessibility == Accessibility.Public && constructor.Parameters.All(one => one.IsOptional));
-
-    /// <summary>Returns a parameter or member whose declaration gives it a value that an empty object does not have.</summary>
-    private static ISymbol? FindDefault(INamedTypeSymbol type, List<IMethodSymbol> constructors)
-    {
-        var classes = Graph.Chain(type, one => one.BaseType).ToList();
-        HashSet<string> parameters =
-            [.. classes.SelectMany(one => one.InstanceConstructors).SelectMany(one => one.Parameters).Select(one => one.Name)];
-        return constructors.SelectMany<IMethodSymbol, ISymbol>(constructor => constructor.Parameters)
-            .Concat(classes.SelectMany(one => one.GetMembers()).Where(member => !member.IsStatic))
-            .FirstOrDefault(symbol => symbol.DeclaringSyntaxReferences
-                .SelectMany(source => source.GetSyntax().ChildNodes().OfType<EqualsValueClauseSyntax>())
-                .Any(initializer => IsOwnValue(initializer.Value)));
-
-        bool IsOwnValue(ExpressionSyntax value) =>
-            !value.DescendantNodesAndSelf().OfType<IdentifierNameSyntax>().Any(name => parameters.Contains(name.Identifier.Text))
-            && ((value as PostfixUnaryExpressionSyntax)?.Operand ?? value) is not (DefaultExpressionSyntax
-                or LiteralExpressionSyntax { Token: { Text: "default" } or { Value: null or false or 0 or 0L or 0f or 0d or 0m } });
-    }
 }

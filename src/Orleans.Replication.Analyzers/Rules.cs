@@ -104,6 +104,14 @@ internal static class Rules
         "Check Committed of the result, because this transaction writes nothing and does not throw when a condition "
         + "fails or a step cancels it");
 
+    // A guess: the member may have been in each stored value from the start.
+    public static readonly DiagnosticDescriptor InitializerIsSkipped = Create(
+        "ORLREP018",
+        DiagnosticSeverity.Info,
+        "An added member does not get its initial value",
+        "Give '{0}' a public constructor without parameters{1}, because '{2}' is otherwise 0, false or null when a "
+        + "stored value lacks it");
+
     private static DiagnosticDescriptor Create(string id, DiagnosticSeverity severity, string title, string message) => new(
         id,
         title,

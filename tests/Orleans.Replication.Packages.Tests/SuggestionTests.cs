@@ -12,7 +12,7 @@ public sealed class SuggestionTests
 
     [Fact]
     public void A_guess_is_a_suggestion() => Assert.All(
-        Guesses.SelectMany(analyzer => analyzer.SupportedDiagnostics),
+        Guesses.Append(new InitializerAnalyzer()).SelectMany(analyzer => analyzer.SupportedDiagnostics),
         rule => Assert.Equal(DiagnosticSeverity.Info, rule.DefaultSeverity));
 
     [Theory]
@@ -83,6 +83,22 @@ public sealed class SuggestionTests
     [InlineData(0, "[method: GeneratedActivatorConstructor] class Plan(TimeProvider time) { public object Time => time; }")]
     public Task Constructors(int rule, string state) =>
         CheckAsync(rule, $"class PlanGrain(IReplicatedState<Plan> plan); [GenerateSerializer] {state}");
+
+    [Theory]
+    [InlineData(true, "class Item(string kind) { [Id(0)] string _kind = kind; [Id(1)] int _durability = 100; }")]
+    [InlineData(true, "class Item { internal Item() { } [Id(0)] public List<string> Tags { get; } = []; }")]
+    [InlineData(true, "record Item(string Kind = null!, int Durability = 100);")]
+    [InlineData(true, "record Item(int Size) : Thing; [GenerateSerializer] abstract record Thing { [Id(0)] int _uses = 9; }")]
+    [InlineData(true, "struct Item() { [Id(0)] int _durability = 100; }")]
+    [InlineData(false, "[UseActivator] struct Item() { [Id(0)] int _durability = 100; }")]
+    [InlineData(false, "class Item { [Id(0)] int _durability = 100; }")]
+    [InlineData(false, "record Item(string Kind, int Durability = 100) { public Item() : this(\"\") { } }")]
+    [InlineData(false, "class Item(string kind) { [Id(0)] string _kind = kind; [Id(1)] int _uses = 0; const int Max = 9; }")]
+    [InlineData(false, "[method: GeneratedActivatorConstructor] class Item(TimeProvider time) { [Id(0)] int _uses = 9; }")]
+    [InlineData(false, "enum Item { Sword = 1 } class Plain(int size) { int _uses = 9; }")]
+    public async Task Initial_values_that_a_read_skips(bool isReported, string type) => Assert.Equal(
+        isReported ? [("ORLREP018", "Item")] : [],
+        await Analysis.RunAsync($"[GenerateSerializer] {type}", new InitializerAnalyzer()));
 
     private static async Task CheckAsync(int rule, string code)
     {
