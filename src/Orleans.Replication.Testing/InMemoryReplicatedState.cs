@@ -39,7 +39,7 @@ public sealed class InMemoryReplicatedState<TState> : IReplicatedState<TState>, 
         {
             _state = new ReplicatedState<TState>(group, named, named.Grain, services);
         }
-        catch (CodecNotFoundException error)
+        catch (Exception error) when (MissingSerializer.IsCauseOf(error))
         {
             throw new ReplicationConfigurationException(MissingSerializer.Explain(error), error);
         }

@@ -38,6 +38,7 @@ internal static class StatesServiceCollectionExtensions
         services.TryAddSingleton(provider => new Strictness(
             provider.GetRequiredService<IOptions<RaftReplicationOptions>>().Value.StrictGrains,
             GrainsLog(provider)));
+        services.TryAddSingleton(provider => new LostMembers(SiloTime.Of(provider), GrainsLog(provider)));
         services.TryAddSingleton<TypeNameClient>();
         services.TryAddSingleton<INoteStore>(
             provider => ActivatorUtilities.CreateInstance<NoteStore>(provider, GrainsLog(provider)));

@@ -104,9 +104,18 @@ internal sealed partial class MemberNotes(
         stateName = reader.Span();
     }
 
-    private void Report(Scope scope, Misreading doubt) => strictness.Report(
-        (scope, doubt), () =>
-            $"The class of the state '{scope.StateName}' of the grain type '{scope.GrainType}' has changed. {doubt}");
+    private void Report(Scope scope, Misreading doubt)
+    {
+        if (doubt.Certainty == Certainty.Hint)
+            strictness.Warn((scope, doubt), Describe);
+        else
+            strictness.Report((scope, doubt), Describe);
+
+        string Describe() =>
+            $"The class of the state '{scope.StateName}' of the grain type '{scope.GrainType}' has changed. {doubt}";
+    }
+
+    private bool IsRefused(Misreading? swap) => strictness.IsStrict && swap is { Certainty: > Certainty.Hint };
 
     private Usage? FindUse(ReadOnlySpan<byte> key, OwnClass own)
     {
@@ -165,8 +174,8 @@ internal sealed partial class MemberNotes(
         if (scope.Stored.ContainsKey(own.Note.Text) || others.ToList() is not [_, ..] notes)
             return null;
         var swap = MemberNote.Combine(notes).Objects().Zip(own.Shape.Objects(), MovedMembers.Find)
-            .FirstOrDefault(found => found is not null);
-        if (swap is not null && !strictness.IsStrict)
+            .Aggregate(default(Misreading), Misreading.Graver);
+        if (swap is not null && !IsRefused(swap))
             Report(scope, swap);
         return swap;
     }
@@ -174,7 +183,7 @@ internal sealed partial class MemberNotes(
     /// <summary>A refused class is not noted, so that it stays refused.</summary>
     private async Task AddAsync(Usage use, MemberNote note)
     {
-        if ((await use.Swap.ConfigureAwait(false) is null || !strictness.IsStrict) && !use.Scope.Stored.ContainsKey(note.Text))
+        if (!IsRefused(await use.Swap.ConfigureAwait(false)) && !use.Scope.Stored.ContainsKey(note.Text))
             store.Add(use.Scope.GrainType, use.Scope.StateName, note.Text);
     }
 

@@ -1,17 +1,38 @@
+using System.Text.RegularExpressions;
 using Names = System.Collections.Generic.Dictionary<(int Section, uint Id), string>;
 using Place = (int Section, uint Id);
 
 namespace Orleans.Replication.Groups.States;
 
+/// <summary>How sure a <see cref="Misreading"/> is. The surest one comes last.</summary>
+internal enum Certainty
+{
+    /// <summary>Only a name suggests it. It is a warning, also with <see cref="Strictness"/>.</summary>
+    Hint,
+
+    /// <summary>A right program can look the same. <see cref="Strictness"/> decides.</summary>
+    Doubt,
+
+    /// <summary>The read is refused.</summary>
+    Certain,
+}
+
 /// <summary>Why a class would read another value than was stored.</summary>
 /// <param name="Path">The member; null for the value itself.</param>
 /// <param name="Problem">Continues the sentence "The member 'X'", and ends with the remedy.</param>
-/// <param name="IsDoubt">True if a right program can look the same.</param>
-internal sealed record Misreading(string? Path, string Problem, bool IsDoubt = false)
+/// <param name="Certainty">Decides between a refusal and a warning.</param>
+internal sealed record Misreading(string? Path, string Problem, Certainty Certainty = Certainty.Certain)
 {
-    /// <summary>Returns the first one, unless it is only a doubt and the second one is not.</summary>
+    /// <summary>A record has a section for its parameters, even if it has none. A class does not.</summary>
+    public const string RecordRemedy =
+        "If a class has become a record, give it [GenerateSerializer(IncludePrimaryConstructorParameters = false)].";
+
+    /// <summary>True if a right program can look the same.</summary>
+    public bool IsDoubt => Certainty != Certainty.Certain;
+
+    /// <summary>Returns the first one, unless the second one is surer.</summary>
     public static Misreading? Graver(Misreading? first, Misreading? second) =>
-        first is null || (first.IsDoubt && second?.IsDoubt == false) ? second : first;
+        first is null || second?.Certainty > first.Certainty ? second : first;
 
     public Misreading In(string? member) =>
         member is null ? this : this with { Path = Path is null ? member : $"{member}.{Path}" };
@@ -23,7 +44,7 @@ internal sealed record Misreading(string? Path, string Problem, bool IsDoubt = f
 /// Finds the members of one object that have another place than they were stored in. Orleans reads by place, so after
 /// <c>(Available, Sold)</c> has become <c>(Available, Reserved, Sold)</c>, it would give the value of Sold to Reserved.
 /// </summary>
-internal static class MovedMembers
+internal static partial class MovedMembers
 {
     private const string Remedy =
         "Give it its former position, [Id] and class again. Add a new parameter at the end, and a "
@@ -44,7 +65,7 @@ internal static class MovedMembers
         var most = shared.Max();
         return Enumerable.Range(0, shared.Count).Where(note => shared[note] == most)
             .Select(note => Find(written, note, read))
-            .OrderBy(one => one is null ? 0 : one.IsDoubt ? 1 : 2).FirstOrDefault();
+            .OrderBy(one => one?.Certainty).FirstOrDefault();
     }
 
     private static bool AreSame(string? name, string? other) =>
@@ -70,7 +91,7 @@ internal static class MovedMembers
             }
         }
 
-        return found ?? FindOtherObject(written, note, read);
+        return found is { Certainty: > Certainty.Hint } ? found : Misreading.Graver(found, FindOtherObject(written, note, read));
     }
 
     /// <summary>Decides whether the member in a new place is the stored one, or a new one with its name.</summary>
@@ -86,20 +107,35 @@ internal static class MovedMembers
             + $"meant, name the latter 'Old{name}'. If not: {Remedy}";
         if (now.Section != before.Section || !read.ExplicitIds.Contains(now))
         {
+            var remedy = now.Section > before.Section ? $"{Remedy} {Misreading.RecordRemedy}" : Remedy;
             return taken is null && IsAkin(successor)
                 ? Doubt(renamed)
-                : new(null, $"was stored in another place, so Orleans would read another value. {Remedy}");
+                : new(null, $"was stored in another place, so Orleans would read another value. {remedy}");
         }
 
         // Another [Id] resets a member on purpose. But if values go to unrelated members, the ids were probably counted anew.
+        var inherited = $"has the [Id] that '{taken}' was stored with, and reads its value. {Remedy}";
         if (taken is not null && (!IsAkin(taken) || Has(read, taken)))
-            return Doubt($"has the [Id] that '{taken}' was stored with, and reads its value. {Remedy}");
-        return successor.Length > 0 && !IsAkin(successor) ? Doubt(renamed) : null;
+            return Doubt(inherited);
+        if (successor.Length > 0 && !IsAkin(successor))
+            return Doubt(renamed);
+
+        // A longer name may be the former member, as "NetPrice" beside a new "Price". Or it is a new one, as "MaxHealth".
+        if (successor.Length > 0 && !IsFormerName(successor, name))
+            return new(null, renamed, Certainty.Hint);
+        return taken is not null && !IsFormerName(taken, name) ? new(null, inherited, Certainty.Hint) : null;
 
         bool IsAkin(string other) => other.Contains(name, StringComparison.OrdinalIgnoreCase);
 
-        static Misreading Doubt(string problem) => new(null, problem, IsDoubt: true);
+        static Misreading Doubt(string problem) => new(null, problem, Certainty.Doubt);
     }
+
+    /// <summary>True for <c>LegacyPrice</c> or <c>PriceV1</c> beside <c>Price</c>.</summary>
+    private static bool IsFormerName(string longer, string name) =>
+        FormerMark().IsMatch(MemberNote.Plain(longer).Replace(MemberNote.Plain(name), "", StringComparison.OrdinalIgnoreCase));
+
+    [GeneratedRegex(@"^_*(old|former|legacy|obsolete|deprecated|v\d+)_*$", RegexOptions.IgnoreCase | RegexOptions.CultureInvariant)]
+    private static partial Regex FormerMark();
 
     /// <summary>
     /// Without names, a move is assumed only if no stored member is read, and another section has room for them all.
@@ -114,7 +150,7 @@ internal static class MovedMembers
             ? null
             : new(kinds[stored[0].Key].First().Name,
                 "and all others have moved between parameters, properties with [Id] or base classes, "
-                + $"so Orleans would read none of their values. {Remedy}");
+                + $"so Orleans would read none of their values. {Remedy} {Misreading.RecordRemedy}");
     }
 
     /// <summary>Finds a member that has moved into an object inside this one, or out of it. It may also be a new one.</summary>
@@ -132,7 +168,7 @@ internal static class MovedMembers
                 select new Misreading(member.Name,
                     "was stored in another object, and does not get that value. Keep the former "
                     + "member, and fill the new one from it.",
-                    IsDoubt: true)).FirstOrDefault();
+                    Certainty.Doubt)).FirstOrDefault();
     }
 
     /// <summary>Returns the members of an object, and their members.</summary>

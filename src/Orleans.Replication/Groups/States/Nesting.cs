@@ -70,6 +70,10 @@ internal static class Nesting
         {
             throw TooDeepForStack(kind);
         }
+        catch (Exception error) when (MissingSerializer.IsCauseOf(error))
+        {
+            throw MissingSerializer.WithRemedy(error);
+        }
     }
 
     public static ArgumentException TooDeepForStack(string kind) => new(

@@ -108,7 +108,7 @@ internal static class Rejection
         // Message may be implemented by the application, and may throw.
         try
         {
-            return error is CodecNotFoundException missing ? MissingSerializer.Explain(missing) : error.Message ?? string.Empty;
+            return MissingSerializer.IsCauseOf(error) ? MissingSerializer.Explain(error) : error.Message ?? string.Empty;
         }
         catch (Exception)
         {

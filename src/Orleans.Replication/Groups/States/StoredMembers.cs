@@ -29,6 +29,11 @@ internal sealed class StoredMembers
     public static StoredMembers? Of(Type type) =>
         type.IsDefined(typeof(GenerateSerializerAttribute), inherit: false) ? new(type) : null;
 
+    /// <summary>False for the classes of .NET and of Orleans, which the application cannot change.</summary>
+    public static bool IsOfApplication(Type type) =>
+        type.Namespace?.Split('.')[0] is not (nameof(System) or nameof(Orleans))
+        || type.Assembly.GetCustomAttribute<AssemblyCompanyAttribute>()?.Company.Split(' ')[0] != nameof(Microsoft);
+
     private static bool HasParameterSection(Type type) =>
         type.CustomAttributes.Where(attribute => attribute.AttributeType == typeof(GenerateSerializerAttribute))
             .SelectMany(attribute => attribute.NamedArguments)

@@ -29,6 +29,13 @@ internal sealed partial class Strictness(bool isStrict, ILogger logger)
             LogDoubt(describe().ReplaceLineEndings(" "));
     }
 
+    /// <summary>Like <see cref="Report"/>, for a guess that is too weak for a refusal. Never throws.</summary>
+    public void Warn(object subject, Func<string> describe)
+    {
+        if (IsFirst(subject))
+            LogHint(describe().ReplaceLineEndings(" "));
+    }
+
     /// <summary>Logs once why an immutable state is slower than its author expects.</summary>
     public void NoteUnshared(Type state, string member)
     {
@@ -41,6 +48,9 @@ internal sealed partial class Strictness(bool isStrict, ILogger logger)
 
     [LoggerMessage(Level = LogLevel.Warning, Message = "{Problem} The option StrictGrains would refuse this.")]
     private partial void LogDoubt(string problem);
+
+    [LoggerMessage(Level = LogLevel.Warning, Message = "{Problem}")]
+    private partial void LogHint(string problem);
 
     [LoggerMessage(Level = LogLevel.Information,
         Message = "{State} has [Immutable], but a caller could change its member {Member}. So each read decodes a new object. "

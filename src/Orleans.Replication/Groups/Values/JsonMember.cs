@@ -57,9 +57,7 @@ internal sealed record JsonMember(JsonObjectContract Owner, JsonProperty Propert
         contract.CreatorParameters.Count > 0 && (contract.OverrideCreator is not null || contract.DefaultCreator is null);
 
     /// <summary>False for the classes of .NET and of Orleans, which stay as their authors have tested them.</summary>
-    public static bool IsOfApplication(Type type) =>
-        type.Namespace?.Split('.')[0] is not (nameof(System) or nameof(Orleans))
-        || type.Assembly.GetCustomAttribute<AssemblyCompanyAttribute>()?.Company.Split(' ')[0] != nameof(Microsoft);
+    public static bool IsOfApplication(Type type) => StoredMembers.IsOfApplication(type);
 
     public bool SkipsNull(JsonSerializerSettings given) =>
         (Property.NullValueHandling ?? Owner.ItemNullValueHandling ?? given.NullValueHandling) == NullValueHandling.Ignore;

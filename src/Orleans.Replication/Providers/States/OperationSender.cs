@@ -27,7 +27,7 @@ internal sealed class OperationSender(Serializer serializer, BuildCheck builds, 
                 BuildCheck.Request(layout, mayLose: operation is not IMethodCall && strictness?.IsStrict != true, destination);
             return layout?.Bytes ?? [];
         }
-        catch (CodecNotFoundException error) when (operation is IMethodCall)
+        catch (Exception error) when (operation is IMethodCall && MissingSerializer.IsCauseOf(error))
         {
             throw MissingSerializer.ToError(error);
         }

@@ -36,7 +36,7 @@ internal sealed class ItemSerializer<T>(IServiceProvider services, byte[] header
                 Typed.Serialize(value, record, header);
             return record.ToArray();
         }
-        catch (CodecNotFoundException error)
+        catch (Exception error) when (MissingSerializer.IsCauseOf(error))
         {
             throw MissingSerializer.ToError(error);
         }

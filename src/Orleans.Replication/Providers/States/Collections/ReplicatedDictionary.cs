@@ -244,7 +244,7 @@ internal static class DictionaryChanges
             writeOperation(change);
             return change;
         }
-        catch (CodecNotFoundException error)
+        catch (Exception error) when (MissingSerializer.IsCauseOf(error))
         {
             throw MissingSerializer.ToError(error);
         }

@@ -25,10 +25,11 @@ internal static class EventEncoder
         try
         {
             var sessions = serializer.SessionPool;
-            _ = isDeep
+            var read = isDeep
                 ? BinaryDecoder.DecodeGuarded(sessions, sessions.CodecProvider.GetCodec<T>(), bytes)
                 : BinaryDecoder.Decode<T>(sessions, bytes);
             classes.ForEach(type => checks?.Pass(type));
+            checks?.Compare(part, bytes, read);
             return bytes;
         }
         catch (Exception error) when (error is not OutOfMemoryException)

@@ -2,39 +2,40 @@ using System.Collections;
 using System.Reflection;
 using System.Runtime.CompilerServices;
 
-namespace Orleans.Replication.Providers.Journals;
+namespace Orleans.Replication.Groups.States;
 
 /// <summary>
-/// Finds the data that a stored view would lose. A field is <i>omitted</i> if its class has a generated serializer, and it
-/// has neither an <c>[Id]</c> nor <c>[NonSerialized]</c>. That alone is no loss: a constructor or a setter may restore it.
+/// Finds the data that a binary value would lose. A field is <i>omitted</i> if its class has a generated serializer, and
+/// it has neither an <c>[Id]</c> nor <c>[NonSerialized]</c>. That alone is no loss: a constructor or a setter may restore it.
 /// </summary>
 /// <remarks>It reads only fields and items, so no getter of the application runs. It does not recurse.</remarks>
 internal static class OmittedFields
 {
-    /// <summary>True if a view has an omitted field: in a declared type, or in a subclass that it holds.</summary>
+    /// <summary>True if a value has an omitted field: in a declared type, or in a subclass that it holds.</summary>
     /// <param name="namesTypes">False if each object has its declared type. The objects are then not visited.</param>
-    public static bool AreIn(object view, bool namesTypes) =>
-        DeclaresOmitted(view) || (namesTypes && Walk(view, view).Any(pair => DeclaresOmitted(pair.Value)));
+    public static bool AreIn(object root, bool namesTypes) =>
+        DeclaresOmitted(root) || (namesTypes && Walk(root, root).Any(pair => DeclaresOmitted(pair.Value)));
 
     /// <summary>Returns the name of an omitted field with another value in the decoded copy; null if there is none.</summary>
-    public static string? FindLost(object view, object copy)
-    {
-        var lost = Walk(view, copy).FirstOrDefault(pair => pair.Omitted is not null && Differs(pair)).Omitted;
+    public static string? FindLost(object root, object copy) => FindAllLost(root, copy).Select(NameOf).FirstOrDefault();
 
-        // The compiler names the field of a property "<Name>k__BackingField".
-        return lost is null ? null : $"{lost.DeclaringType}.{lost.Name.TrimStart('<').Split('>')[0]}";
-    }
+    /// <summary>Returns each omitted field with another value in the decoded copy, once.</summary>
+    public static IEnumerable<FieldInfo> FindAllLost(object root, object copy) =>
+        Walk(root, copy).Where(pair => pair.Omitted is not null && Differs(pair)).Select(pair => pair.Omitted!).Distinct();
 
-    private static IEnumerable<Pair> Walk(object view, object copy)
+    /// <summary>Returns the name in the source. The compiler puts that of a property or a parameter in angle brackets.</summary>
+    public static string NameOf(FieldInfo field) => $"{field.DeclaringType}.{field.Name.TrimStart('<').Split('>')[0]}";
+
+    private static IEnumerable<Pair> Walk(object root, object copy)
     {
         var seen = new HashSet<Pair>();
-        var waiting = new Stack<Pair>([new(view, copy, Omitted: null)]);
+        var waiting = new Stack<Pair>([new(root, copy, Omitted: null)]);
         while (waiting.TryPop(out var pair))
         {
             yield return pair;
             if (pair.Value is null || pair.Copy is null)
                 continue;
-            var kind = ViewClass.Of(pair.Value.GetType());
+            var kind = ClassFields.Of(pair.Value.GetType());
             var hasParts = pair.Omitted is null ? kind.MayHoldOmitted : !kind.IsScalar && pair.Value != pair.Copy;
             if (!hasParts || !seen.Add(pair))
                 continue;
@@ -47,7 +48,7 @@ internal static class OmittedFields
     private static bool Differs(Pair pair)
     {
         var (value, copy, _) = pair;
-        if (value is null || copy is null || ViewClass.Of(value.GetType()).IsScalar)
+        if (value is null || copy is null || ClassFields.Of(value.GetType()).IsScalar)
             return !Equals(value, copy);
 
         // A collection expression comes back as a list.
@@ -56,7 +57,7 @@ internal static class OmittedFields
             : value.GetType() != copy.GetType();
     }
 
-    private static IEnumerable<Pair> PartsOf(ViewClass kind, object value, object copy, FieldInfo? omitted)
+    private static IEnumerable<Pair> PartsOf(ClassFields kind, object value, object copy, FieldInfo? omitted)
     {
         foreach (var (field, isOmitted) in value.GetType() == copy.GetType() ? kind.Fields : [])
             yield return new(field.GetValue(value), field.GetValue(copy), omitted ?? (isOmitted ? field : null));
@@ -72,9 +73,9 @@ internal static class OmittedFields
         }
     }
 
-    private static bool DeclaresOmitted(object? value) => value is not null && ViewClass.Of(value.GetType()).DeclaresOmitted;
+    private static bool DeclaresOmitted(object? value) => value is not null && ClassFields.Of(value.GetType()).DeclaresOmitted;
 
-    private static bool HasItems(object value) => ViewClass.Of(value.GetType()).HasItems;
+    private static bool HasItems(object value) => ClassFields.Of(value.GetType()).HasItems;
 
     private static List<object?> ItemsOf(object collection)
     {
@@ -89,7 +90,7 @@ internal static class OmittedFields
 
     private static object? KeyOf(object? item) => item is KeyValuePair<object, object?> entry ? entry.Key : item;
 
-    /// <summary>The objects at the same place in a view and in its copy. Pairs are compared by reference.</summary>
+    /// <summary>The objects at the same place in a value and in its copy. Pairs are compared by reference.</summary>
     /// <param name="Omitted">The omitted field through which they are reached; null if they are stored.</param>
     private readonly record struct Pair(object? Value, object? Copy, FieldInfo? Omitted)
     {

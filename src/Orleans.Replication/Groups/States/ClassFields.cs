@@ -1,22 +1,21 @@
 using System.Collections;
 using System.Collections.Concurrent;
 using System.Reflection;
-using Orleans.Replication.Groups.States;
 using Orleans.Runtime;
 
-namespace Orleans.Replication.Providers.Journals;
+namespace Orleans.Replication.Groups.States;
 
-/// <summary>Where the objects of one class in a view keep their data, for <see cref="OmittedFields"/>.</summary>
-internal sealed class ViewClass
+/// <summary>Where the objects of one class keep their data, for <see cref="OmittedFields"/>.</summary>
+internal sealed class ClassFields
 {
     /// <summary>A generic class can have members of ever larger types.</summary>
     private const int MaxTypes = 1024;
 
-    private static readonly ConcurrentDictionary<Type, ViewClass> Known = [];
+    private static readonly ConcurrentDictionary<Type, ClassFields> Known = [];
 
     private readonly Lazy<bool> _declaresOmitted;
 
-    private ViewClass(Type type)
+    private ClassFields(Type type)
     {
         var stored = StoredMembers.Of(type);
         var levels = LevelsOf(type).ToList();
@@ -56,7 +55,7 @@ internal sealed class ViewClass
 
     private Type[] DeclaredTypes { get; }
 
-    public static ViewClass Of(Type type) => Known.GetOrAdd(type, static type => new(type));
+    public static ClassFields Of(Type type) => Known.GetOrAdd(type, static type => new(type));
 
     private static bool FindOmitted(Type root)
     {
