@@ -4,7 +4,7 @@ using Orleans.Replication.JsonClasses.Runs;
 using Orleans.Replication.JsonClasses.Verdicts;
 
 var seed = new Option<int>("--seed") { Description = "Chooses the classes.", DefaultValueFactory = _ => 1 };
-var count = new Option<ushort>("--classes") { Description = "The number of classes.", DefaultValueFactory = _ => 130 };
+var count = new Option<ushort>("--classes") { Description = "The number of classes.", DefaultValueFactory = _ => 140 };
 var show = new Option<ushort?>("--show") { Description = "Prints the source, records and readings of this class." };
 var stored = new Option<string>("--stored") { Description = "A file with the results of the earlier releases." };
 var rewrite = new Option<bool>("--rewrite") { Description = "Runs the earlier releases, and writes the file of --stored." };

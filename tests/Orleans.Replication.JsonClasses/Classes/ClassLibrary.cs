@@ -16,6 +16,8 @@ internal static class ClassLibrary
         global using System.Runtime.Serialization;
         global using Newtonsoft.Json;
         global using Newtonsoft.Json.Converters;
+        global using Newtonsoft.Json.Linq;
+        global using Newtonsoft.Json.Serialization;
         global using Orleans;
         global using static Tools;
         using System.Collections;
@@ -29,6 +31,11 @@ internal static class ClassLibrary
 
         public static class Tools {
             public static T Push<T>(this ICollection<T> items, T item) { items.Add(item); return item; }
+
+            // An endless recursion of a converter must fail only its own class.
+            public static void Guard() {
+                if (new System.Diagnostics.StackTrace().FrameCount > 300)
+                    throw new InsufficientExecutionStackException(); }
 
             // Has the effect of an object initializer, or of another argument for the constructor.
             public static void Initialize<TOwner, T>(TOwner owner, string name, T value) => typeof(TOwner)
@@ -46,7 +53,7 @@ internal static class ClassLibrary
         """;
 
     public static string[] Print(IEnumerable<StateClass> classes) =>
-        [Common, .. classes.Select(state => new ClassSource(state).ToString())];
+        [Common, Converters.Source, .. classes.Select(state => new ClassSource(state).ToString())];
 
     public static void Compile(string[] sources, string file)
     {

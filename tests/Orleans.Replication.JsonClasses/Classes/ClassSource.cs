@@ -29,7 +29,8 @@ internal sealed class ClassSource(StateClass state)
     {
         var isRecord = state.Constructor == Constructor.Record;
         yield return $"namespace C{state.Number};";
-        yield return isRecord ? $"public record State({Parameters}) {{" : "public class State {";
+        var (attribute, bases) = Converters.Declare(state.Conversion);
+        yield return $"{attribute}public {Keyword} State{(isRecord ? $"({Parameters})" : "")}{bases} {{";
         yield return "    " + PrintConstructors();
         foreach (var member in state.Members)
         {

@@ -69,6 +69,9 @@ internal static class CollectionKinds
         {
             Observed = "@, @.Contains(\"A\")",
         },
+        new("subclasses as items", "ImmutableList<Entry>", "[]", "= [new Debit(5), new Debit(7)]"),
+        new("subclasses in an array", "Entry[]", "[new Debit(1)]", "= [new Debit(5)]", "= []"),
+        new("subclasses as values", "Dictionary<int, Entry>?", "default", "= new() { [1] = new Debit(5) }"),
         new("collection expression", "IReadOnlyList<int>", "[1, 2]", "= new[] { 3 }", "= new List<int> { 3 }"),
         new("setter copies", "List<int>", "[]", "= [2, 1]")
         {

@@ -39,6 +39,22 @@ internal static partial class InnerTypes
             [Id(1)] public List<int> Steps { get; set; } = [1];
             public override string ToString() => Show(Max, Steps); }
 
+        // Writes its earlier form, which has a city in place of the address.
+        [JsonConverter(typeof(Upgrade))] public class Client {
+            [Id(0)] public Email? Home { get; private set; }
+            public string? City => Home?.Text;
+            public bool ShouldSerializeHome() => false;
+            public static Client Of(string city) => new() { Home = new(city) };
+            public override string ToString() => Show(Home); }
+        public class Upgrade : JsonConverter<Client> {
+            public override bool CanWrite => false;
+            public override void WriteJson(JsonWriter w, Client client, JsonSerializer s) { }
+            public override Client ReadJson(JsonReader r, Type t, Client old, bool has, JsonSerializer s) {
+                if (JToken.Load(r) is not JObject stored) return null;
+                var client = new Client();
+                s.Populate(new JObject { ["Home"] = new JObject { ["Text"] = stored["City"] } }.CreateReader(), client);
+                return client; } }
+
         public class Email(string text) {
             [Id(0)] public string Text { get; } = text ?? throw new ArgumentException("text");
             public override string ToString() => Text; }
@@ -75,6 +91,43 @@ internal static partial class InnerTypes
         public record Circle : Shape { [Id(0)] public int Radius { get; set; } = 1; }
         public record Square(int Side) : Shape;
 
+        [JsonConverter(typeof(ByKind))] public interface IStage;
+        public record Unpaid : Stage { public override string Kind => "open"; }
+        public record Paid : Stage { public override string Kind => "paid"; [Id(0)] public int Sum { get; set; } }
+        [JsonConverter(typeof(ByKind))] public abstract record Stage : IStage { public abstract string Kind { get; } }
+        public class ByKind : JsonConverter<IStage> {
+            public override bool CanWrite => false;
+            public override void WriteJson(JsonWriter w, IStage stage, JsonSerializer s) { }
+            public override IStage ReadJson(JsonReader r, Type t, IStage old, bool has, JsonSerializer s) {
+                if (JToken.Load(r) is not JObject stored) return null;
+                IStage stage = (string)(stored["Kind"] ?? stored["kind"]) == "paid" ? new Paid() : new Unpaid();
+                s.Populate(stored.CreateReader(), stage);
+                return stage; } }
+
+        public class Marked : IStepsAside {
+            [Id(0)] public int Count { get; private set; } = 1;
+            public static Marked Of(int count) => new() { Count = count };
+            public override string ToString() => Show(Count); }
+
+        public class Wrapped : INests {
+            [Id(0)] public int Count { get; set; }
+            public static Wrapped Of(int count) => new() { Count = count };
+            public override string ToString() => Show(Count); }
+
+        [JsonConverter(typeof(ByName))] public record Weight(int Grams);
+        public class ByName : JsonConverter<Weight> {
+            public override bool CanRead => false;
+            public override Weight ReadJson(JsonReader r, Type t, Weight old, bool has, JsonSerializer s) => old;
+            public override void WriteJson(JsonWriter w, Weight weight, JsonSerializer s) => new JObject {
+                [((DefaultContractResolver)s.ContractResolver).GetResolvedPropertyName("Grams")] = weight.Grams }.WriteTo(w); }
+
+        public class Debit(int amount) : Entry(amount);
+
+        public class Entry {
+            protected Entry(int amount) => Amount = amount;
+            [Id(0)] public int Amount { get; }
+            public override string ToString() => Show(GetType().Name, Amount); }
+
         public class Node {
             [Id(0)] public Node? Parent { get; private set; }
             [Id(1)] public List<Node> Children { get; } = [];
@@ -105,7 +158,8 @@ internal static partial class InnerTypes
                 new((string)r.Value!); }
         """;
 
-    private static readonly Regex[] Uses = [.. Types.Select(type => new Regex($@"\b{Name().Match(type)}\b"))];
+    private static readonly Regex[] Uses =
+        [.. Types.Select(type => new Regex($@"\b({string.Join('|', Name().Matches(type))})\b"))];
 
     private static string[] Types => Source.ReplaceLineEndings("\n").Split("\n\n");
 
@@ -121,6 +175,6 @@ internal static partial class InnerTypes
         return code;
     }
 
-    [GeneratedRegex(@"(?<=(class|struct|record|enum) )[A-Z]\w+")]
+    [GeneratedRegex(@"(?<=(class|struct|record|enum|interface) )[A-Z]\w+")]
     private static partial Regex Name();
 }

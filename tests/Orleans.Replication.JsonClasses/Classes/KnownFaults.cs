@@ -5,7 +5,7 @@ internal static class KnownFaults
 {
     public static readonly StateClass[] All =
     [
-        Of("immutable dictionary", Setter.Public) with { HasIds = false },
+        Of("immutable dictionary", Setter.Public) with { Settings = Settings.WithoutIds },
         Of("callback ranks", Setter.Public),
         Of("bounded list", Setter.Public),
         Of("dictionary with comparer", Setter.Private, Constructor.Parameters),
@@ -15,6 +15,10 @@ internal static class KnownFaults
         Of("last item with private setters", Setter.Public, isBelow: true),
         Of("callback adds up", Setter.Public),
         Of("handler of a collection", Setter.Private, Constructor.Parameters),
+        Of("converter upgrades", Setter.Public),
+        Of("converter picks the class", Setter.Private) with { Settings = Settings.WithoutTypeNames },
+        Of("converter picks the items", Setter.Private) with { Settings = Settings.WithoutTypeNames },
+        Of("subclasses as items", Setter.Private),
     ];
 
     /// <summary>Returns a class with one member, which gets the first change of its kind.</summary>

@@ -7,6 +7,9 @@ internal enum Constructor { None, Parameters, Record, JsonConstructor, PrivateEm
 /// <summary>Where the class is in the stored value.</summary>
 internal enum Nesting { Root, Base, Class, Initial, Private, Record, List, Dictionary, Set, Struct, NullableStruct, Twice }
 
+/// <summary>What the application has changed in Orleans' JSON settings.</summary>
+internal enum Settings { Usual, WithoutIds, WithoutTypeNames }
+
 /// <summary>How the record of an older class differs.</summary>
 internal enum Edit { None, FirstMemberAbsent, RemovedMember, OtherCase, OtherOrder }
 
@@ -24,7 +27,7 @@ internal sealed record Member(Kind Kind, int Position, Setter Setter, string Cha
 internal sealed record StateClass(int Number, Member[] Members, Constructor Constructor, Nesting Nesting, Edit Edit)
 {
     public static readonly Kind[] Kinds =
-        [.. ValueKinds.All, .. CollectionKinds.All, .. ObjectKinds.All, .. DerivedKinds.All];
+        [.. ValueKinds.All, .. CollectionKinds.All, .. ObjectKinds.All, .. DerivedKinds.All, .. ConverterKinds.All];
 
     /// <summary>A setter that is listed more often is chosen more often.</summary>
     private static readonly Setter[] Assignable =
@@ -33,8 +36,9 @@ internal sealed record StateClass(int Number, Member[] Members, Constructor Cons
         Setter.Field, Setter.Code, Setter.PrivateCode, Setter.StoredField,
     ];
 
-    /// <summary>False if the application has turned off the <c>$id</c> of Orleans' JSON settings.</summary>
-    public bool HasIds { get; init; } = true;
+    public Settings Settings { get; init; }
+
+    public Conversion Conversion { get; init; }
 
     public static StateClass[] Generate(int seed, int count)
     {
@@ -68,7 +72,11 @@ internal sealed record StateClass(int Number, Member[] Members, Constructor Cons
         // The constructor of a positional record has no body.
         if (constructor == Constructor.Record && members.Any(member => member.Kind.OnCreated != ""))
             constructor = Constructor.Parameters;
-        return new(number, members, constructor, nesting, edit) { HasIds = random.Next(10) > 0 };
+        return new(number, members, constructor, nesting, edit)
+        {
+            Settings = Vary<Settings>(random, percent: 30),
+            Conversion = Vary<Conversion>(random, percent: 20),
+        };
     }
 
     private static Member GenerateMember(Random random, Kind kind, int position, Constructor constructor)

@@ -3,6 +3,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Options;
 using Newtonsoft.Json;
+using Orleans.Replication.JsonClasses.Classes;
 using Orleans.Serialization;
 using Orleans.Serialization.Configuration;
 using Orleans.Storage;
@@ -15,7 +16,7 @@ internal enum Build { Plain, Frozen, Current }
 /// <summary>Takes serializers from a silo that never starts, so they have Orleans' real settings.</summary>
 internal static class Serializers
 {
-    public static IGrainStorageSerializer Create(Build build, Assembly classes, bool hasIds)
+    public static IGrainStorageSerializer Create(Build build, Assembly classes, Settings settings)
     {
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.UseOrleans(silo =>
@@ -25,11 +26,7 @@ internal static class Serializers
                 CurrentSerializer.AddTo(silo);
         });
 
-        if (!hasIds)
-        {
-            builder.Services.Configure<OrleansJsonSerializerOptions>(json =>
-                json.JsonSerializerSettings.PreserveReferencesHandling = PreserveReferencesHandling.None);
-        }
+        builder.Services.Configure<OrleansJsonSerializerOptions>(json => Change(json.JsonSerializerSettings, classes, settings));
 
         // Orleans' source generator would register the types of an application.
         builder.Services.Configure<TypeManifestOptions>(manifest =>
@@ -41,6 +38,16 @@ internal static class Serializers
             Build.Frozen => CreateFrozen(services),
             _ => CurrentSerializer.From(services),
         };
+    }
+
+    private static void Change(JsonSerializerSettings json, Assembly classes, Settings settings)
+    {
+        if (settings == Settings.WithoutIds)
+            json.PreserveReferencesHandling = PreserveReferencesHandling.None;
+        if (settings == Settings.WithoutTypeNames)
+            json.TypeNameHandling = TypeNameHandling.None;
+        foreach (var name in Converters.InSettings)
+            json.Converters.Add((JsonConverter)classes.CreateInstance(name)!);
     }
 
     private static JsonGrainStorageSerializer CreateFrozen(IServiceProvider services)

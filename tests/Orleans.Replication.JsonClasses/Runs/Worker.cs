@@ -21,12 +21,12 @@ internal sealed class Worker(Assembly library, IGrainStorageSerializer serialize
     {
         var library = Assembly.LoadFrom(workspace.Library);
         var build = job.Reader ?? job.Writer;
-        var usual = new Worker(library, Serializers.Create(build, library, hasIds: true));
-        var withoutIds = new Worker(library, Serializers.Create(build, library, hasIds: false));
+        var workers = Enum.GetValues<Settings>()
+            .ToDictionary(settings => settings, settings => new Worker(library, Serializers.Create(build, library, settings)));
         var written = job.Reader is null ? null : workspace.Load(new(job.Writer));
         foreach (var (index, state) in workspace.Classes.Index())
         {
-            var worker = state.HasIds ? usual : withoutIds;
+            var worker = workers[state.Settings];
             var outcome = written is null ? worker.Write(state) : worker.Read(state, written[index].Record);
             Console.WriteLine(JsonSerializer.Serialize(outcome));
         }

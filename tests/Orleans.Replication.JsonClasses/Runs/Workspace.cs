@@ -33,7 +33,7 @@ internal sealed class Workspace(string folder, StateClass[] classes)
     /// <summary>Identifies a set of classes, so that results are never used for another set.</summary>
     public static string Fingerprint(StateClass[] classes)
     {
-        var variations = classes.Select(state => $"{state.Edit} {state.HasIds}");
+        var variations = classes.Select(state => $"{state.Edit} {state.Settings}");
         var text = string.Concat(ClassLibrary.Print(classes).Concat(variations));
         var bytes = Encoding.UTF8.GetBytes(text.ReplaceLineEndings("\n"));
         return Convert.ToHexStringLower(SHA256.HashData(bytes), 0, 8);

@@ -31,7 +31,7 @@ internal static class Report
     public static void Show(Trial trial)
     {
         Console.WriteLine(new ClassSource(trial.Class));
-        Console.WriteLine($"\nEdit of the records: {trial.Class.Edit}. Settings with $id: {trial.Class.HasIds}.");
+        Console.WriteLine($"\nEdit of the records: {trial.Class.Edit}. Settings: {trial.Class.Settings}.");
         Console.WriteLine($"Expected: {string.Join(" | ", trial.WrittenBy(Build.Plain).Seen)}");
         foreach (var pairs in Job.Reads.GroupBy(pair => pair.Writer))
         {
@@ -53,6 +53,8 @@ internal static class Report
         PrintCounts("setters", failures.SelectMany(Suspects).Select(member => member.Setter));
         PrintCounts("constructors", failures.Select(failure => failure.Trial.Class.Constructor));
         PrintCounts("nestings", failures.Select(failure => failure.Trial.Class.Nesting));
+        PrintCounts("converters", failures.Select(failure => failure.Trial.Class.Conversion));
+        PrintCounts("settings", failures.Select(failure => failure.Trial.Class.Settings));
         PrintCounts("edits", failures.Select(failure => failure.Trial.Class.Edit));
 
         // An exception names no member. So the classes with the fewest suspects name the groups.
