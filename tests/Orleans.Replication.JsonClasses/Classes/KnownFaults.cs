@@ -19,6 +19,7 @@ internal static class KnownFaults
         Of("converter picks the class", Setter.Private) with { Settings = Settings.WithoutTypeNames },
         Of("converter picks the items", Setter.Private) with { Settings = Settings.WithoutTypeNames },
         Of("subclasses as items", Setter.Private),
+        Of("descending set", Setter.Private, Constructor.Parameters) with { Conversion = Conversion.StepsAside },
     ];
 
     /// <summary>Returns a class with one member, which gets the first change of its kind.</summary>

@@ -9,7 +9,7 @@ internal static class Limits
     private const string Counter = "A private 1 that a callback increments looks like a sum, and stays 1";
     private const string BuiltFlag = "A private flag 'already built' is read, as in 0.5.0";
     private const string SkippedId = "Plain Orleans skips an $id behind a private setter, as in a record of 0.5.0";
-    private const string Converted = "Inside a converter, an object behind a private setter is replaced, as in 0.5.0";
+    private const string Converted = "A converter meets an unknown name, so an object behind a private setter is replaced";
 
     public static readonly string[] All = [Counter, BuiltFlag, SkippedId, Converted];
 
@@ -26,16 +26,12 @@ internal static class Limits
     {
         Build.Current when member is { Kind.Name: DerivedKinds.Counter, HasPrivateSetter: true, Change: "= 1" } => Counter,
         Build.Current when member is { Kind.Name: DerivedKinds.BuiltFlag, HasPrivateSetter: true, Change: not "" } => BuiltFlag,
-        Build.Current when member.HasPrivateSetter && CannotCompare(trial.Class)
-            && !trial.IsRight(pair with { Reader = Build.Frozen }) => Converted,
+        Build.Current when trial.Class is { Conversion: not Conversion.None, Edit: Edit.RemovedMember }
+            && (member.HasPrivateSetter || member.Kind.Beside.Contains("private set")) => Converted,
         Build.Plain when member is { Kind.Name: DerivedKinds.Selection or ObjectKinds.InitialAlias, IsBelow: true }
             && KeepsOrder(trial.Class) && !trial.IsRight(new(Build.Frozen, Build.Plain)) => SkippedId,
         _ => null,
     };
-
-    /// <summary>True if a converter keeps the reader from comparing the members with the record.</summary>
-    private static bool CannotCompare(StateClass state) =>
-        state.Conversion != Conversion.None && (state.Conversion != Conversion.Reads || state.Edit == Edit.RemovedMember);
 
     /// <summary>True if a writer may not move the objects behind private setters to the end of the record.</summary>
     private static bool KeepsOrder(StateClass state) => state.Constructor is not (Constructor.None or Constructor.PrivateEmpty)
