@@ -52,6 +52,17 @@ public sealed class JsonConverterTests : IDisposable
     }
 
     [Fact]
+    public void A_collection_that_was_filled_in_place_keeps_its_comparer_beside_a_removed_member()
+    {
+        Settings.TypeNameHandling = TypeNameHandling.None;
+        Settings.Converters.Add(new AsTagged());
+
+        AssertRead<IStep>(
+            new("""{"Kind":"tagged","Tags":["a"],"Removed":1}"""),
+            read => Assert.Contains("A", Assert.IsType<TaggedStep>(read).Tags));
+    }
+
+    [Fact]
     public void The_class_that_a_converter_chooses_is_kept()
     {
         Settings.TypeNameHandling = TypeNameHandling.None;
