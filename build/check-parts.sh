@@ -23,7 +23,8 @@ list() {
 }
 
 # The sources show which projects have tests. Those of Nethermind are not in the solution: build/nethermind.sh runs them.
-list everything $(grep -rlE --include '*.cs' '^ *\[(Fact|Theory)\b' tests | cut -d / -f 2 | sort -u | grep -vx Nethermind)
+# The support project has only abstract test classes, which the other projects derive from.
+list everything $(grep -rlE --include '*.cs' '^ *\[(Fact|Theory)\b' tests | cut -d / -f 2 | sort -u | grep -vxE 'Nethermind|.*\.TestSupport')
 for part in gate long drills longest; do
   list "$part" $(projects_of "$part")
 done
