@@ -22,7 +22,9 @@ internal sealed class RaftReminderTable(IOptions<ClusterOptions> cluster, Func<G
 {
     private readonly string _service = cluster.Value.ServiceId;
     private readonly RecordRange _all = RecordRange.Prefix(ReminderStateTable.Service(cluster.Value.ServiceId));
-    private readonly CancelledChanges<GrainId> _cancelled = new();
+
+    /// <summary>Each change is kept for its reminder, and without a name for the listing of its grain.</summary>
+    private readonly CancelledChanges<(GrainId Grain, string? Name)> _cancelled = new();
 
     /// <summary>Takes part in moves from and to other stores; null to ignore them.</summary>
     public ReminderMoves? Moves { get; init; }
@@ -59,7 +61,7 @@ internal sealed class RaftReminderTable(IOptions<ClusterOptions> cluster, Func<G
     /// <inheritdoc/>
     public async Task<ReminderTableData> ReadRows(GrainId grainId, CancellationToken cancellationToken)
     {
-        await PrepareAsync(grainId, isWrite: false, cancellationToken).ConfigureAwait(false);
+        await PrepareAsync(grainId, reminderName: null, isWrite: false, cancellationToken).ConfigureAwait(false);
         var reminders = ReminderStateTable.OfGrain(_service, grainId);
         using var snapshot = await groupOf(grainId).ReadAsync(ReminderStateTable.TableName, [RecordRange.Prefix(reminders)], cancellationToken).ConfigureAwait(false);
         return new ReminderTableData(snapshot.Scan(reminders).Select(ToEntry));
@@ -94,7 +96,7 @@ internal sealed class RaftReminderTable(IOptions<ClusterOptions> cluster, Func<G
         if (Probe?.NoteRead(grainId, reminderName) == true)
             return null;
         var key = ReminderStateTable.Key(_service, grainId, reminderName);
-        await PrepareAsync(grainId, isWrite: false, cancellationToken).ConfigureAwait(false);
+        await PrepareAsync(grainId, reminderName, isWrite: false, cancellationToken).ConfigureAwait(false);
         var found = await groupOf(grainId).FindAsync(ReminderStateTable.TableName, key, cancellationToken).ConfigureAwait(false);
         return found is { } record ? ToEntry(KeyValuePair.Create((ReadOnlyMemory<byte>)key, record)) : null;
     }
@@ -104,7 +106,6 @@ internal sealed class RaftReminderTable(IOptions<ClusterOptions> cluster, Func<G
     public async Task<string?> UpsertRow(ReminderEntry entry, CancellationToken cancellationToken)
     {
         var record = ReminderRecord.Encode(entry.StartAt, entry.Period);
-        await PrepareAsync(entry.GrainId, isWrite: true, cancellationToken).ConfigureAwait(false);
         var result = await ChangeRowAsync(entry.GrainId, entry.ReminderName, record, null, cancellationToken).ConfigureAwait(false);
         return VersionETag.Format(result.Version);
     }
@@ -115,9 +116,6 @@ internal sealed class RaftReminderTable(IOptions<ClusterOptions> cluster, Func<G
         // An existing row never has version 0.
         if (!VersionETag.TryParse(eTag, out var version) || version == 0)
             return false;
-        await PrepareAsync(grainId, isWrite: true, cancellationToken).ConfigureAwait(false);
-        if (Moves is not null)
-            await Moves.NoteRemovalAsync(grainId, reminderName, cancellationToken).ConfigureAwait(false);
         var result = await ChangeRowAsync(grainId, reminderName, ReminderRecord.Remove, version, cancellationToken).ConfigureAwait(false);
         return result.Status == CommandStatus.Ok;
     }
@@ -126,28 +124,36 @@ internal sealed class RaftReminderTable(IOptions<ClusterOptions> cluster, Func<G
     public Task TestOnlyClearTable(CancellationToken cancellationToken) =>
         groups().ForEachAsync((group, stop) => ChangeAsync(group, _all.First, ReminderRecord.RemoveAll, null, stop), cancellationToken);
 
-    private async Task PrepareAsync(GrainId grainId, bool isWrite, CancellationToken cancellationToken)
+    private async Task PrepareAsync(GrainId grainId, string? reminderName, bool isWrite, CancellationToken cancellationToken)
     {
-        await _cancelled.SettleAsync(grainId, cancellationToken).ConfigureAwait(false);
+        await _cancelled.SettleAsync((grainId, reminderName), cancellationToken).ConfigureAwait(false);
         if (Moves is not null)
             await Moves.PrepareAsync(old => old.ReadRows(grainId), isWrite, cancellationToken).ConfigureAwait(false);
     }
 
-    /// <summary>Changes a row. If the caller cancels, the change goes on, and the grain's next access waits for it.</summary>
+    /// <summary>Changes a row. If the caller cancels, the change goes on, and the next access waits for it.</summary>
+    /// <param name="expectedVersion">Only a removal has one.</param>
     private async Task<CommandResult> ChangeRowAsync(
         GrainId grainId, string reminderName, ReadOnlyMemory<byte> payload, long? expectedVersion, CancellationToken cancellationToken)
     {
-        cancellationToken.ThrowIfCancellationRequested();
         var storing = StoreAsync();
 
         // The grain calls Orleans' reminder service, so its next call can arrive here before its cancellation does.
         if (cancellationToken.CanBeCanceled)
-            _cancelled.Keep(grainId, storing);
+        {
+            _cancelled.Keep((grainId, reminderName), storing);
+            _cancelled.Keep((grainId, null), storing);
+        }
+
         return await storing.WaitAsync(cancellationToken).ConfigureAwait(false);
 
         async Task<CommandResult> StoreAsync()
         {
             var key = ReminderStateTable.Key(_service, grainId, reminderName);
+            await PrepareAsync(grainId, reminderName, isWrite: true, cancellationToken).ConfigureAwait(false);
+            if (Moves is not null && expectedVersion is not null)
+                await Moves.NoteRemovalAsync(grainId, reminderName, cancellationToken).ConfigureAwait(false);
+            cancellationToken.ThrowIfCancellationRequested();
             var result = await ChangeAsync(groupOf(grainId), key, payload, expectedVersion, CancellationToken.None).ConfigureAwait(false);
             if (Moves is not null)
                 await Moves.FinishAsync(new(grainId, reminderName), CancellationToken.None).ConfigureAwait(false);

@@ -77,19 +77,24 @@ internal static class CancelledChanges
         await RequireStoredAsync(silo, 1, 2, 4);
     }
 
+    /// <summary>Orleans' reminder service for most of these grains is on another silo.</summary>
     [Scenario]
     public static async Task A_reminder_whose_registration_was_cancelled_can_be_removed(Simulation sim)
     {
         var silo = (await StartSlowAsync(sim)).Silos[0];
-        foreach (var isUpdate in (bool[])[false, true])
+        await CallAllAsync(silo, grains: 12, async grain =>
         {
-            if (isUpdate)
-                await CallAsync(silo, grain => grain.Remind());
-            await CancelAsync(silo, OrdinaryChange.Reminder);
-            await CallAsync(silo, async grain => sim.Require(await grain.Forget(), "The grain has not found its reminder."));
-            await sim.Delay(10 * FlushTime);
-            await CallAsync(silo, async grain => sim.Require(!await grain.Forget(), "The reminder has returned."));
-        }
+            foreach (var cancellations in (int[])[1, 2])
+            {
+                if (cancellations > 1)
+                    await grain.Remind();
+                for (var i = 0; i < cancellations; i++)
+                    sim.Require(await grain.Cancel(OrdinaryChange.Reminder, Patience), "The change was not cancelled.");
+                sim.Require(await grain.Forget(), "The grain has not found its reminder.");
+                await sim.Delay(10 * FlushTime);
+                sim.Require(!await grain.Forget(), "The reminder has returned.");
+            }
+        });
     }
 
     /// <summary>Starts a cluster whose first silo has the grain, with the stored number 1.</summary>
