@@ -48,6 +48,9 @@ internal sealed class JsonReading(MemberSwitch[] turned, SharedObjects shared, I
     /// <summary>True if a <c>$ref</c> was read as null.</summary>
     public bool LacksReference { get; private set; }
 
+    /// <summary>The ids of those references.</summary>
+    public HashSet<string> LackingIds => field ??= [];
+
     public void Meet(MemberSwitch member)
     {
         if (!member.IsTurned)
@@ -88,6 +91,8 @@ internal sealed class JsonReading(MemberSwitch[] turned, SharedObjects shared, I
     {
         var value = references.ResolveReference(context, reference);
         LacksReference |= value is null;
+        if (value is null)
+            LackingIds.Add(reference);
         return value!;
     }
 
