@@ -111,6 +111,18 @@ public sealed class JsonConverterTests : IDisposable
     }
 
     [Fact]
+    public void The_ids_of_a_nested_serializer_do_not_pair_its_objects_with_outer_ones()
+    {
+        Settings.Converters.Add(new CountsAnew());
+        var diary = new Diary();
+        diary.Lines.Add("a");
+
+        var record = Ours.Serialize(new Desk { Drawer = new() { Diary = diary } });
+
+        AssertRead<Desk>(record, read => Assert.Equal(["a"], read.Drawer.Diary.Lines.Items));
+    }
+
+    [Fact]
     public void A_converter_can_ask_the_resolver_for_a_stored_name() =>
         Assert.Equal("""{"Grams":1500}""", $"{Ours.Serialize(new Weight(1500))}");
 
@@ -266,6 +278,48 @@ public sealed class JsonConverterTests : IDisposable
         public override T ReadJson(
             JsonReader reader, Type objectType, T? existingValue, bool hasExistingValue, JsonSerializer serializer) =>
             throw new NotSupportedException();
+    }
+
+    internal sealed class Desk
+    {
+        public Drawer Drawer { get; set; }
+    }
+
+    internal struct Drawer
+    {
+        public Diary Diary { get; set; }
+    }
+
+    [GenerateSerializer]
+    internal sealed class Diary
+    {
+        [Id(0)] public RecentLines Lines { get; private set; } = new(10);
+    }
+
+    [GenerateSerializer]
+    internal sealed class RecentLines(int capacity)
+    {
+        [Id(0)] private readonly List<string> _items = [];
+
+        [Id(1)] public int Capacity { get; } = capacity;
+
+        public IReadOnlyList<string> Items => _items;
+
+        public void Add(string item) => _items.Add(item);
+    }
+
+    /// <summary>Uses a serializer of its own, whose ids start at 1 again.</summary>
+    private sealed class CountsAnew : JsonConverter<Diary>
+    {
+        public override void WriteJson(JsonWriter writer, Diary? value, JsonSerializer serializer) =>
+            Like(serializer).Serialize(writer, value);
+
+        public override Diary? ReadJson(
+            JsonReader reader, Type objectType, Diary? existingValue, bool hasExistingValue, JsonSerializer serializer) =>
+            Like(serializer).Deserialize<Diary>(reader);
+
+        private static JsonSerializer Like(JsonSerializer outer) =>
+            new() { ContractResolver = outer.ContractResolver, PreserveReferencesHandling = outer.PreserveReferencesHandling };
     }
 
     private sealed class AddsSchema(bool nests) : Writer<Address>
