@@ -2,27 +2,35 @@ using Microsoft.Extensions.DependencyInjection;
 
 namespace Orleans.Replication.Simulator.Applications;
 
-/// <summary>Calls new <see cref="OrdinaryGrain"/>s through all nodes during one act, and checks their answers.</summary>
-/// <remarks>
-/// Each answer is the grain's whole list. The calls are linearizable if all answers are prefixes of one list, and none
-/// is shorter than an answer from before its call. A failed call stays open: its number may appear at any later time.
-/// </remarks>
+/// <summary>
+/// Calls new grains through all nodes during one act, and checks each with an <see cref="OrdinaryHistory"/>. Every second
+/// one is an <see cref="HeirGrain"/>.
+/// </summary>
 internal sealed class OrdinaryCalls(Deployment deployment, int grains, TimeSpan pause)
 {
-    public const string Linearizable = "SAFETY 16: the calls of an ordinary grain are linearizable";
     public const string Saved = "planned stops and joins lose no save at deactivation";
 
     private readonly Simulation _sim = deployment.Sim;
-    private readonly Dictionary<string, int[]> _longest = [];
     private int _lastNumber;
     private bool _hasEnded;
+
+    /// <summary>True if the grains also deactivate and migrate all the time.</summary>
+    public bool EndsActivations { get; init; }
+
+    /// <summary>The terminal from which an operator appends numbers too; null for none. The act must not use it.</summary>
+    public Terminal? Editor { get; init; }
 
     /// <param name="act">Must not replace stored data.</param>
     /// <param name="isPlanned">True if silos only stop and join in order, and a majority stays.</param>
     public async Task AccompanyAsync(Func<Task> act, bool isPlanned)
     {
         var keys = Enumerable.Range(0, grains).Select(i => $"{_sim.Now.Ticks}-{i}").ToList();
-        List<Task> callers = [.. keys.Select(UseAsync), .. keys.Select(UseAsync)];
+        var histories = keys.Select((key, i) => new OrdinaryHistory(deployment, key, isHeir: i % 2 == 1)).ToList();
+        List<Task> callers = [.. histories.Select(UseAsync), .. histories.Select(UseAsync)];
+        if (EndsActivations)
+            callers.AddRange(histories.Select(EndActivationsAsync));
+        if (Editor is not null)
+            callers.Add(AppendByToolAsync(Editor, histories));
         if (isPlanned)
             callers.AddRange(keys.Select(key => NoteAsync($"{key}-notes")));
         try
@@ -38,32 +46,40 @@ internal sealed class OrdinaryCalls(Deployment deployment, int grains, TimeSpan 
         await Task.WhenAll(callers);
     }
 
-    private async Task UseAsync(string key)
+    private async Task UseAsync(OrdinaryHistory grain)
     {
-        _longest.TryAdd(key, []);
         while (!_hasEnded)
         {
-            await TryCheckAsync(key, writes: _sim.Chance(0.4));
+            await grain.TryCheckAsync(writes: _sim.Chance(0.4));
             await _sim.Delay(pause * _sim.Between(0.3, 3));
         }
 
-        await RequireAsync(() => TryCheckAsync(key, writes: true));
+        await RequireAsync(() => grain.TryCheckAsync(writes: true));
     }
 
-    private Task<Exception?> TryCheckAsync(string key, bool writes) => TryCallAsync(key, async grain =>
+    /// <summary>A write right before the end, and a read right after it, leave a replica the least time to catch up.</summary>
+    private async Task EndActivationsAsync(OrdinaryHistory grain)
     {
-        var before = _longest[key].Length;
-        var number = ++_lastNumber;
-        var answer = await (writes ? grain.Add(number) : grain.Read());
-        var longest = _longest[key];
-        var isCurrent = writes ? answer.Length > before : answer.Length >= before;
-        var isOneList = answer.Zip(longest).All(pair => pair.First == pair.Second);
-        if (!isCurrent || !isOneList || answer.Distinct().Count() != answer.Length)
-            _sim.Fail(Linearizable, $"Grain {key} answers [{string.Join(' ', answer)}] after [{string.Join(' ', longest)}].");
-        if (answer.Length > longest.Length)
-            _longest[key] = answer;
-        _sim.Count("checked calls of ordinary grains");
-    });
+        while (!_hasEnded)
+        {
+            if (_sim.Chance(0.7))
+                await grain.TryCheckAsync(writes: true);
+            await (_sim.Chance(0.6) ? grain.TryDeactivateAsync() : grain.TryMigrateAsync(_sim.Pick(deployment.Silos)));
+            await grain.TryCheckAsync(writes: false);
+            await _sim.Delay(pause * _sim.Between(0.3, 3));
+        }
+    }
+
+    private async Task AppendByToolAsync(Terminal terminal, List<OrdinaryHistory> histories)
+    {
+        while (!_hasEnded)
+        {
+            var grain = _sim.Pick(histories);
+            await grain.AppendByToolAsync(terminal);
+            await grain.TryCheckAsync(writes: false);
+            await _sim.Delay(pause * _sim.Between(0.3, 3));
+        }
+    }
 
     private async Task NoteAsync(string key)
     {
@@ -91,20 +107,6 @@ internal sealed class OrdinaryCalls(Deployment deployment, int grains, TimeSpan 
             _sim.Fail(ApplicationRules.Answers, $"An ordinary grain does not answer: {error}");
     }
 
-    /// <returns>Null if the call has succeeded.</returns>
-    private async Task<Exception?> TryCallAsync(string key, Func<IOrdinary, Task> call)
-    {
-        try
-        {
-            return await deployment.CallAsync<Exception?>(async services =>
-            {
-                await call(services.GetRequiredService<IGrainFactory>().GetGrain<IOrdinary>(key));
-                return null;
-            });
-        }
-        catch (Exception error)
-        {
-            return error;
-        }
-    }
+    private Task<Exception?> TryCallAsync(string key, Func<IOrdinary, Task> call) =>
+        deployment.TryCallAsync(services => call(services.GetRequiredService<IGrainFactory>().GetGrain<IOrdinary>(key)));
 }

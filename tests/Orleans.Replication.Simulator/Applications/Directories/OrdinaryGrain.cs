@@ -4,26 +4,30 @@ using Orleans.Runtime.Placement;
 namespace Orleans.Replication.Simulator.Applications;
 
 /// <summary>A grain of the default directory. It has one state, does not interleave, and reads from memory.</summary>
-internal interface IOrdinary : IGrainWithStringKey
+internal interface IListGrain : IGrainWithStringKey
 {
     /// <summary>Appends a number with one write, and returns all numbers.</summary>
     Task<int[]> Add(int number);
 
+    Task<int[]> Read();
+
+    Task Migrate(SiloAddress target);
+
+    Task Leave();
+}
+
+/// <summary>The grain with an <see cref="IPersistentState{TState}"/>.</summary>
+internal interface IOrdinary : IListGrain
+{
     /// <summary>Appends a number, which is saved only at the deactivation.</summary>
     Task Note(int number);
-
-    Task<int[]> Read();
 
     Task Clear();
 
     Task<SiloAddress> Where();
 
-    Task Migrate(SiloAddress target);
-
     /// <summary>Migrates the grain with a deactivation that takes some time.</summary>
     Task MigrateSlowly(SiloAddress target, TimeSpan duration);
-
-    Task Leave();
 
     /// <summary>Appends a number, and never saves it by itself.</summary>
     Task Remember(int number);

@@ -38,6 +38,26 @@ internal sealed class Deployment
     public Task<T> CallAsync<T>(Func<IServiceProvider, Task<T>> call, Node? through = null) =>
         (through ?? Sim.Pick([.. Nodes.Where(node => node.CallsGrains).DefaultIfEmpty(Nodes[0])])).CallAsync(call);
 
+    /// <inheritdoc cref="CallAsync"/>
+    /// <returns>Null if the call has succeeded.</returns>
+    public async Task<Exception?> TryCallAsync(Func<IServiceProvider, Task> call, Node? through = null)
+    {
+        try
+        {
+            return await CallAsync(RunAsync, through);
+        }
+        catch (Exception error)
+        {
+            return error;
+        }
+
+        async Task<Exception?> RunAsync(IServiceProvider services)
+        {
+            await call(services);
+            return null;
+        }
+    }
+
     /// <summary>Starts new processes on all machines, and waits until they are ready.</summary>
     public async Task StartAsync()
     {

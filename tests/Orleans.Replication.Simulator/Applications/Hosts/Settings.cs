@@ -154,7 +154,7 @@ internal sealed record Settings(OtherStore OldStore, OtherStore NextStore)
         if (HasOrdinaryGrains)
             silo.AddRaftGrainStorage(OrdinaryGrain.Provider, options => options.Group = Place);
         else
-            silo.Services.PostConfigure<GrainTypeOptions>(types => types.Classes.Remove(typeof(OrdinaryGrain)));
+            silo.Services.PostConfigure<GrainTypeOptions>(types => types.Classes.ExceptWith(OrdinaryHistory.Classes));
         if (Points is not null && node.Role == Role.Silo)
             silo.Services.AddSingleton<IBackupStore>(Points);
         Declarations.AddTo(silo, this);

@@ -19,7 +19,7 @@ internal sealed record Reply(int ExitCode, string Output, string Errors)
 }
 
 /// <summary>The operator's machine. It runs the real commands of <c>orleans-replication</c>, one at a time.</summary>
-internal sealed class Terminal(Deployment deployment) : Peer(deployment.Sim, deployment.Sim.AddMachine("T"))
+internal sealed class Terminal(Deployment deployment, string id = "T") : Peer(deployment.Sim, deployment.Sim.AddMachine(id))
 {
     private const int Killed = 137;
 
@@ -27,7 +27,7 @@ internal sealed class Terminal(Deployment deployment) : Peer(deployment.Sim, dep
 
     public string Token { get; set; } = Settings.Secret;
 
-    public string NewFile() => Sim.PathOf($"file-{++_files}");
+    public string NewFile() => Sim.PathOf($"file-{id}{++_files}");
 
     /// <summary>Runs a command. The operator kills one that exceeds the <see cref="Patience"/>.</summary>
     /// <param name="command">The arguments, with spaces between them.</param>
