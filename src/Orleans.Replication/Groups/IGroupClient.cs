@@ -21,6 +21,9 @@ internal interface IGroupClient
     /// <summary>True when this process always has a replica. False for a shard, whose replica may move to another silo at any time.</summary>
     bool HasReplica { get; }
 
+    /// <summary>The replica in this process that would answer a read now; null if there is none, or if that is not certain.</summary>
+    LocalGroupClient? LocalReplica => null;
+
     /// <summary>True if the data has moved away from a group for which <see cref="HasReplica"/> holds. Callers may rely on that.</summary>
     bool WasLocal => false;
 

@@ -27,6 +27,9 @@ internal sealed class LocalGroupClient(RaftGroup group) : IGroupClient
     public bool HasReplica => true;
 
     /// <inheritdoc/>
+    public LocalGroupClient LocalReplica => this;
+
+    /// <inheritdoc/>
     public int Depth => group.Started?.Reads.Overlap.Depth ?? 1;
 
     /// <inheritdoc/>
@@ -79,6 +82,29 @@ internal sealed class LocalGroupClient(RaftGroup group) : IGroupClient
     public ValueTask<StateRecord?> FindAsync(string table, ReadOnlyMemory<byte> key, CancellationToken cancellationToken) => ReadAsync(
         group, ReadConsistency.Linearizable, maxStaleness: null, (client: this, table, key), static at =>
             at.client.Get(at.table, at.key.Span) is { Version: > 0 } record ? record : default(StateRecord?), cancellationToken);
+
+    /// <summary>Like <see cref="FindAsync"/>, but without the leader: reads the replica if that has applied a version.</summary>
+    /// <returns>False if it has not, or if it cannot serve the record now. <see cref="FindAsync"/> then waits, or reports why.</returns>
+    public bool TryFindApplied(string table, ReadOnlySpan<byte> key, long version, out StateRecord? record)
+    {
+        record = null;
+        try
+        {
+            // After a failure, the group opens another replica, which may have applied less.
+            var replica = group.Replica;
+            if (!HasApplied(version))
+                return false;
+            record = Get(table, key) is { Version: > 0 } found ? found : null;
+            return group.Replica == replica;
+        }
+        catch (Exception error) when (error is ReplicationException || RaftErrors.OfRead(error, Name) is not null)
+        {
+            return false;
+        }
+    }
+
+    /// <summary>True if the replica has all writes that were acknowledged more than <paramref name="maxAge"/> ago.</summary>
+    public bool IsRecent(TimeSpan maxAge) => group.Started?.Engine.Staleness <= maxAge;
 
     /// <inheritdoc/>
     public ValueTask<IStateSnapshot> ReadAsync(string table, IReadOnlyList<RecordRange> ranges, CancellationToken cancellationToken) =>
@@ -188,6 +214,8 @@ internal sealed class LocalGroupClient(RaftGroup group) : IGroupClient
             throw translated;
         }
     }
+
+    private bool HasApplied(long version) => !group.IsBehindFailedReplica && AppliedVersion.Number >= version;
 
     // Get a new reader each time: it throws when the replica is out of service.
     private StateRecord Get(string table, ReadOnlySpan<byte> key, bool mayBeStale = false)

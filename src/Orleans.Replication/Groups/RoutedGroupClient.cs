@@ -38,6 +38,8 @@ internal sealed class RoutedGroupClient : IGroupClient
 
     public bool HasReplica => Current.HasReplica;
 
+    public LocalGroupClient? LocalReplica => _route.Routes.View.IsConfirmed ? Current.LocalReplica : null;
+
     public int Depth => Current.Depth;
 
     public bool TakesBatches => _target.Client.TakesBatches;

@@ -74,6 +74,7 @@ internal static class Breaks
         .. StateRuleBreaks.All,
         .. PointBreaks.All,
         .. BatchBreaks.All,
+        .. ActivationBreaks.All,
         new("an unknown outcome is a refusal", typeof(PendingCommand), nameof(PendingCommand.InDoubt), nameof(Zero)),
         new("watches get no signal", typeof(RecordWatches), nameof(RecordWatches.Signal), nameof(Nothing)),
         new("the version rises without all", typeof(VersionKeeper), "FindObstacles", nameof(NoReports)),
@@ -140,7 +141,7 @@ internal static class Breaks
 
     private static bool FalseTask(out Task<bool> __result) => Return(Task.FromResult(false), out __result);
 
-    private static bool False(out bool __result) => Return(false, out __result);
+    public static bool False(out bool __result) => Return(false, out __result);
 
     private static bool Zero(out int __result) => Return(0, out __result);
 

@@ -45,6 +45,9 @@ internal sealed class ShardGroupClient(
     public bool HasReplica => false;
 
     /// <inheritdoc/>
+    public LocalGroupClient? LocalReplica => FindLocal() is { } local && HasOwnChanges(local) ? local : null;
+
+    /// <inheritdoc/>
     public int Depth => FindLocal()?.Depth ?? 1;
 
     /// <inheritdoc/>

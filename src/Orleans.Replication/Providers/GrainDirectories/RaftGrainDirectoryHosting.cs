@@ -9,13 +9,15 @@ using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Model;
 using Orleans.Replication.Providers.GrainDirectories;
 using Orleans.Replication.ProviderSupport;
+using Orleans.Runtime;
+using Orleans.Runtime.GrainDirectory;
 using Orleans.Runtime.Hosting;
 
 namespace Orleans.Hosting;
 
 public static partial class RaftReplicationExtensions
 {
-    /// <summary>Stores the default grain directory in a Raft group. Grains without a <see cref="GrainDirectoryAttribute"/> use it. Each activation then waits for two round trips to the group.</summary>
+    /// <summary>Stores the default grain directory in a Raft group. Grains without a <see cref="GrainDirectoryAttribute"/> use it. Each activation then waits for one round trip to the group, or for more if its state is in another group.</summary>
     /// <remarks>Use it in a new cluster, or stop all silos to switch. A rolling switch activates grains twice.</remarks>
     /// <param name="builder">The silo.</param>
     /// <param name="configureOptions">Configures the options; null for the defaults.</param>
@@ -77,6 +79,8 @@ public static class RaftGrainDirectoryServiceCollectionExtensions
         ShutdownLimit.AddTo(services);
         LeaseHosting.AddTo(services);
         services.TryAddSingleton<DirectoryWriter>();
+        services.TryAddEnumerable(ServiceDescriptor.Singleton<IGrainDirectoryResolver, PlacementLookups>());
+        services.TryAddEnumerable(ServiceDescriptor.Singleton<IConfigureGrainContextProvider, FirstReads.Configurator>());
         services.AddGrainDirectory(name, CreateGrainDirectory);
         if (name == GrainDirectoryAttribute.DEFAULT_GRAIN_DIRECTORY)
             DefaultDirectoryReport.NoteRaft(services);
@@ -100,6 +104,9 @@ public static class RaftGrainDirectoryServiceCollectionExtensions
         var route = services.GetRoute(DataNames.Directory, name, options.Group);
         return new RaftGrainDirectory(
             name, route.For, route.All, services.GetRequiredService<ShutdownLimit>(), services.GetRequiredService<DirectoryLeases>(),
-            services.GetRequiredService<DirectoryWriter>(), SiloTime.Of(services));
+            services.GetRequiredService<DirectoryWriter>(), SiloTime.Of(services))
+        {
+            Routes = route.Routes,
+        };
     }
 }
