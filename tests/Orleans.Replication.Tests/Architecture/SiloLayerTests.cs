@@ -13,6 +13,7 @@ public sealed class SiloLayerTests
         "Network/Rpc", "Network/Transport",
         "Groups/Tables", "Groups/States", "Groups/Catalog", "Groups/ReadLeases",
         "Groups", "Groups/Collections", "Groups/Messages", "Groups/Access", "Groups/TypeNames", "Groups/Values",
+        "Groups/Contracts",
         "Cluster/Messages", "Cluster/Identity", "Cluster/Sites", "Cluster/Discovery", "Cluster/Shards", "Cluster/Joining",
         "Cluster/Restores", "Cluster/Catalog",
         "Cluster/Backups", "Cluster/Stores", "Cluster/BackupSchedule", "Cluster/Moves", "Cluster/Administration",

@@ -18,8 +18,7 @@ internal sealed record CatalogConflict(CatalogEntry Claim, IReadOnlyList<string>
         .All(id => id.Length == 25 && id.All(letter => letter is (>= 'a' and <= 'z' and not ('i' or 'l' or 'o')) or (>= '0' and <= '9')));
 
     /// <summary>The value of <see cref="RaftReplicationOptions.CatalogChanges"/> that allows this change, once.</summary>
-    /// <remarks>It has none of the characters that separate the items of a list in the configuration.</remarks>
-    public string Permit => $"{string.Join('_', Claim.Name.Split([' ', ',', ';']))}@{Generation}";
+    public string Permit => $"{AsListItem(Claim.Name)}@{Generation}";
 
     private string Kind => DataNames.KindOf(Claim.Name);
 
@@ -71,6 +70,9 @@ internal sealed record CatalogConflict(CatalogEntry Claim, IReadOnlyList<string>
         return $"{found} Correct this silo. Or, to {effect}, {command}start it with the setting "
             + $"{ForShell($"{RaftReplicationOptions.ConfigurationSection}:{nameof(RaftReplicationOptions.CatalogChanges)}:{index}={Permit}")}";
     }
+
+    /// <summary>Replaces the characters that separate the items of a list in the configuration.</summary>
+    public static string AsListItem(string name) => string.Join('_', name.Split([' ', ',', ';']));
 
     /// <summary>Quotes an argument if a shell would change it.</summary>
     public static string ForShell(string argument) =>

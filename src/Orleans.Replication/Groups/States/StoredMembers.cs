@@ -1,5 +1,7 @@
 using System.Reflection;
 using System.Runtime.CompilerServices;
+using Orleans.Serialization.Codecs;
+using Orleans.Serialization.Configuration;
 
 namespace Orleans.Replication.Groups.States;
 
@@ -33,6 +35,14 @@ internal sealed class StoredMembers
     public static bool IsOfApplication(Type type) =>
         type.Namespace?.Split('.')[0] is not (nameof(System) or nameof(Orleans))
         || type.Assembly.GetCustomAttribute<AssemblyCompanyAttribute>()?.Company.Split(' ')[0] != nameof(Microsoft);
+
+    /// <summary>Returns all types of a program that have a serializer, without the generic ones.</summary>
+    public static IEnumerable<Type> SerializedIn(TypeManifestOptions manifest) =>
+        from codec in manifest.Serializers.Concat(manifest.FieldCodecs)
+        where !codec.ContainsGenericParameters
+        from contract in codec.GetInterfaces()
+        where contract.IsGenericType && contract.GetGenericTypeDefinition() == typeof(IFieldCodec<>)
+        select contract.GenericTypeArguments[0];
 
     private static bool HasParameterSection(Type type) =>
         type.CustomAttributes.Where(attribute => attribute.AttributeType == typeof(GenerateSerializerAttribute))

@@ -79,6 +79,9 @@ internal sealed class WireShape(WireKind kind)
 
     public static WireShape Of(Type type, IFieldCodecProvider codecs) => Create(type, codecs, [], depth: 0);
 
+    /// <summary>Creates the shape of a class that is known only by its description. The caller adds the members.</summary>
+    public static WireShape OfClass(int sections) => new(WireKind.Object) { Sections = sections, HasNames = true };
+
     /// <summary>Reads one shape, and moves past it.</summary>
     /// <exception cref="InvalidDataException">The text is not a shape.</exception>
     public static WireShape Parse(ref ReadOnlySpan<byte> text) => Parse(ref text, [], depth: 0);
@@ -121,7 +124,7 @@ internal sealed class WireShape(WireKind kind)
 
     public override string ToString() => Write(new(), []).ToString();
 
-    private static WireKind KindOf(Type type) => Type.GetTypeCode(type) switch
+    public static WireKind KindOf(Type type) => Type.GetTypeCode(type) switch
     {
         TypeCode.SByte or TypeCode.Int16 or TypeCode.Int32 or TypeCode.Int64 => WireKind.Signed,
         >= TypeCode.Boolean and <= TypeCode.UInt64 => WireKind.Unsigned,

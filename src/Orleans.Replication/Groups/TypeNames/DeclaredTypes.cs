@@ -57,7 +57,7 @@ internal sealed class DeclaredTypes
         .SelectMany(TypesOf)
         .Any(other => other?.BaseType is { } parent && DefinitionOf(parent) == type);
 
-    private static Type?[] TypesOf(Assembly assembly)
+    public static Type?[] TypesOf(Assembly assembly)
     {
         try
         {

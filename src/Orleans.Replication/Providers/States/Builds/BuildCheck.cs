@@ -5,7 +5,6 @@ using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Methods;
 using Orleans.Replication.Tables;
 using Orleans.Serialization;
-using Orleans.Serialization.Codecs;
 using Orleans.Serialization.Configuration;
 using Orleans.Serialization.Session;
 using Orleans.Serialization.TypeSystem;
@@ -42,15 +41,7 @@ internal sealed class BuildCheck(SerializerSessionPool sessions, TypeConverter n
     /// <summary>Null stands for a layout without differences.</summary>
     private readonly ConcurrentDictionary<(long Hash, OperationTypes), BuildDifferences?> _comparisons = [];
 
-    private Type[] Serialized => field ??=
-    [
-        .. from codec in manifest.Value.Serializers.Concat(manifest.Value.FieldCodecs)
-           where !codec.ContainsGenericParameters
-           from contract in codec.GetInterfaces()
-           where contract.IsGenericType && contract.GetGenericTypeDefinition() == typeof(IFieldCodec<>)
-           let type = contract.GenericTypeArguments[0]
-           select contract.GenericTypeArguments[0],
-    ];
+    private Type[] Serialized => field ??= [.. StoredMembers.SerializedIn(manifest.Value)];
 
     /// <summary>Appends the request for the check to an operation, on the caller.</summary>
     public static void Request(OwnLayout layout, bool mayLose, FieldWriter operation) =>

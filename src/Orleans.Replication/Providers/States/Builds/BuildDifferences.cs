@@ -93,27 +93,14 @@ internal sealed class BuildDifferences
     private static bool IsUsed(Type _, MemberLayout member, WireField owner) =>
         owner.Members!.Exists(field => field.Place == member.Place && field.Digest != member.Blank);
 
-    /// <summary>
-    /// Orleans sends a value of an enum as a number, so an inserted value changes the meaning of those after it.
-    /// A name that only stands for others, such as <c>All = Read | Write</c>, may change its number.
-    /// </summary>
     private static string? CompareValues(TypeLayout theirs, Type own)
     {
-        var (mine, isFlags) = (LayoutWriter.ValuesOf(own), own.IsDefined(typeof(FlagsAttribute), inherit: false));
-        var moved = mine.Where(one => theirs.Members.Any(value => value.Name == one.Name && value.Place != one.Place))
-            .Select(one => one.Name).ToList();
-        return moved.Find(name => !StandsForOthers(name, mine) || !StandsForOthers(name, theirs.Members)) is { } first
-            ? $"Its {own.Name}.{first} has another number."
+        var isFlags = own.IsDefined(typeof(FlagsAttribute), inherit: false);
+        return EnumValues.FindMoved(NumbersOf(theirs.Members), NumbersOf(LayoutWriter.ValuesOf(own)), isFlags) is { } moved
+            ? $"Its {own.Name}.{moved} has another number."
             : null;
 
-        bool StandsForOthers(string name, MemberLayout[] values)
-        {
-            var number = values.First(one => one.Name == name).Place.Id;
-            var unmoved = values.Where(one => !moved.Contains(one.Name)).Select(one => one.Place.Id);
-            return isFlags
-                ? unmoved.Where(flags => (flags & ~number) == 0).Aggregate(0u, (all, flags) => all | flags) == number
-                : unmoved.Contains(number);
-        }
+        static (string, long)[] NumbersOf(MemberLayout[] values) => [.. values.Select(one => (one.Name, (long)one.Place.Id))];
     }
 
     /// <summary>Returns null if this build has no such type, or has it without a serializer.</summary>

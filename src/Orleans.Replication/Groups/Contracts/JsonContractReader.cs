@@ -1,0 +1,111 @@
+using Newtonsoft.Json;
+using Newtonsoft.Json.Converters;
+using Newtonsoft.Json.Serialization;
+using Orleans.Replication.Groups.Values;
+
+namespace Orleans.Replication.Groups.Contracts;
+
+/// <summary>Describes what Orleans' JSON serializer stores with the settings of one provider.</summary>
+internal sealed class JsonContractReader(string format, JsonSerializerSettings settings, ContractSet set, KnownClasses classes)
+    : ContractReader(format, set, classes)
+{
+    private readonly IContractResolver? _ownResolver = ResolverOf(settings);
+    private readonly JsonConverter[] _converters = ConvertersOf(settings);
+
+    public override StoredNaming Naming => settings.TypeNameHandling switch
+    {
+        var names when names.HasFlag(TypeNameHandling.All) => StoredNaming.All,
+        var names when names.HasFlag(TypeNameHandling.Objects) => StoredNaming.Objects,
+        _ => StoredNaming.None,
+    };
+
+    private IContractResolver Resolver => _ownResolver ?? JsonProbe.Plain;
+
+    /// <summary>True if settings store each class as Orleans' own do. Such providers share the contracts of their classes.</summary>
+    public static bool IsUsual(JsonSerializerSettings settings) =>
+        settings.TypeNameHandling == TypeNameHandling.All && ResolverOf(settings) is null && ConvertersOf(settings) is [];
+
+    protected override StoredType CreateBare(Type type) => CreateBare(type, converter: null, itemConverter: null);
+
+    /// <remarks>An application that allows all types needs no attributes. Its subclasses are then searched beside the class.</remarks>
+    protected override IEnumerable<Type> SubclassesOf(Type type) =>
+        type.IsDefined(typeof(GenerateSerializerAttribute), inherit: false) || Classes.SubclassesOf(type).Any()
+            ? Classes.SubclassesOf(type)
+            : Classes.PlainSubclassesOf(type);
+
+    protected override void AddMembers(Type type, TypeContract contract)
+    {
+        var stored = Resolver.ResolveContract(type);
+        var items = (stored as JsonContainerContract)?.ItemConverter;
+        if (stored is JsonArrayContract { CollectionItemType: { } item })
+            contract.Members.Add(new("(item)", TypeOf(item, items)));
+        if (stored is JsonDictionaryContract { DictionaryKeyType: { } key, DictionaryValueType: { } value })
+            contract.Members.AddRange([new("(key)", KeyOf(key)), new("(value)", TypeOf(value, items))]);
+        if (stored is not JsonObjectContract members)
+            return;
+
+        // A member without a getter, or only a parameter, reads a former name.
+        var parameters = members.CreatorParameters.Where(_ => JsonMember.UsesParameters(members));
+        var properties = members.Properties.Where(one => !one.Ignored && (one.Readable || one.Writable))
+            .Concat(parameters.Where(one => members.Properties.GetClosestMatchProperty(one.PropertyName!) is null));
+        foreach (var property in properties.Where(one => !string.IsNullOrEmpty(one.PropertyName)))
+        {
+            var required = property.IsRequiredSpecified ? property.Required : members.ItemRequired;
+            var declared = IsRead(property, members)
+                ? TypeOf(property.PropertyType!, property.Converter ?? items, property.ItemConverter)
+                : StoredType.Computed;
+            contract.Members.Add(
+                new(property.PropertyName!, declared) { IsRequired = required is Required.Always or Required.AllowNull });
+        }
+    }
+
+    private static IContractResolver? ResolverOf(JsonSerializerSettings settings) =>
+        JsonContracts.OwnOf(settings) ?? JsonContracts.OwnOf(JsonConvert.DefaultSettings?.Invoke());
+
+    /// <summary>Orleans' converters are left out: their types, such as <c>GrainId</c>, have a fixed form.</summary>
+    private static JsonConverter[] ConvertersOf(JsonSerializerSettings settings) =>
+        [.. JsonSerializer.CreateDefault(settings).Converters.Where(one => JsonMember.IsOfApplication(one.GetType()))];
+
+    /// <summary>False for a getter whose value JSON writes, but neither sets nor fills.</summary>
+    private bool IsRead(JsonProperty property, JsonObjectContract owner)
+    {
+        if (property.Writable || !property.Readable
+            || JsonMember.Of(owner).FirstOrDefault(one => one.Property == property) is not { } member)
+            return true;
+        if (member.IsParameter || (member.HasPrivateSetter && _ownResolver is null))
+            return true;
+        var type = member.Type;
+        var isFixed = type.IsValueType || type.IsArray || type == typeof(string) || type.Namespace == "System.Collections.Immutable";
+        return !isFixed && member.HasOwnField;
+    }
+
+    /// <summary>Returns the type of a member, which may have converters of its own.</summary>
+    private StoredType TypeOf(Type type, JsonConverter? converter, JsonConverter? itemConverter = null)
+    {
+        if (converter is null && itemConverter is null)
+            return TypeOf(type);
+        return Nullable.GetUnderlyingType(type) is { } bare
+            ? new(StoredType.NullableName, CreateBare(bare, converter, itemConverter))
+            : CreateBare(type, converter, itemConverter);
+    }
+
+    private StoredType CreateBare(Type type, JsonConverter? converter, JsonConverter? itemConverter)
+    {
+        var contract = Resolver.ResolveContract(type);
+        converter ??= contract.Converter ?? Array.Find(_converters, one => one.CanConvert(type));
+        if (type.IsEnum && converter?.GetType() == typeof(StringEnumConverter))
+            return ByName(type);
+        var hasMembers = contract is JsonObjectContract or JsonArrayContract or JsonDictionaryContract;
+        var isOwnClass = type is { IsEnum: false, IsArray: false } && JsonMember.IsOfApplication(type);
+        if (converter is not null || (isOwnClass && !hasMembers))
+            return Opaque(type);
+        var hasKeys = contract is JsonDictionaryContract && !isOwnClass;
+        return Compose(type, (argument, index) => hasKeys && index == 0 ? KeyOf(argument) : TypeOf(argument, itemConverter));
+    }
+
+    /// <summary>A key is a text, which no converter writes. A class decides that text in its own code.</summary>
+    private StoredType KeyOf(Type key) =>
+        key.IsEnum ? ByName(key) : JsonMember.IsOfApplication(key) ? Opaque(key) : TypeOf(key);
+
+    private StoredType ByName(Type type) => new(StoredType.ByNameName, Compose(type, (argument, _) => TypeOf(argument)));
+}
