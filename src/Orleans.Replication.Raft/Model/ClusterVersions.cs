@@ -10,7 +10,7 @@ internal static class ClusterVersions
     public const int Unstated = 2;
 
     /// <summary>The newest version that this software speaks.</summary>
-    public const int Newest = 7;
+    public const int Newest = 8;
 
     /// <summary>Reads a version from a message. Software of version 2 leaves the field empty.</summary>
     public static int Of(uint field) => (int)Math.Clamp(field, Unstated, int.MaxValue);

@@ -7,6 +7,7 @@ using Orleans.Replication.Cluster.Sites;
 using Orleans.Replication.Cluster.Stores;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Groups.Contracts;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.TypeNames;
 using Orleans.Replication.Providers.Clustering.Membership;
@@ -35,7 +36,7 @@ internal static class BuiltInTables
         StoreMoveTable.TableName, ShardTable.TableName, HoldTable.TableName, FenceTable.TableName, CatalogTable.TableName,
         IncarnationTable.TableName, MoveTable.TableName, BackupLedgerTable.TableName, ReplacementTable.TableName,
         SiteTable.TableName, TokenFloorTable.TableName, IndexTable.TableName, ExpiryTable.TableName,
-        MemberRulesTable.TableName,
+        MemberRulesTable.TableName, ContractTable.TableName,
     ];
 
     public static void AddTo(IServiceCollection services)
@@ -56,6 +57,7 @@ internal static class BuiltInTables
         });
         services.AddKeyedSingleton<IReplicatedTable, CatalogTable>(ReplicationGroups.Default);
         services.AddKeyedSingleton<IReplicatedTable, MemberRulesTable>(ReplicationGroups.Default);
+        services.AddKeyedSingleton<IReplicatedTable, ContractTable>(ReplicationGroups.Default);
         IncarnationTable.Register(services);
         GroupTables.RegisterAll(
             services, (provider, _) => [ActivatorUtilities.CreateInstance<IndexTable>(provider), new ExpiryTable()]);

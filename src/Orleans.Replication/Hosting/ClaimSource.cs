@@ -7,6 +7,8 @@ using Orleans.Replication.Cluster.Catalog;
 using Orleans.Replication.Cluster.Stores;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Groups.Contracts;
+using Orleans.Replication.Groups.States;
 using Orleans.Replication.Hosting.Health;
 using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Providers.Reminders.Moves;
@@ -65,6 +67,9 @@ internal sealed class ClaimSource(IServiceProvider services) : SiloProperties, I
         AgentRestart.AddTo(services);
         services.AddSingleton<CatalogCheck>();
         services.AddSingleton<ICatalogCheck>(provider => provider.GetRequiredService<CatalogCheck>());
+        services.TryAddSingleton<IDeclaredContracts, DeclaredContracts>();
+        services.AddSingleton<ContractCheck>();
+        services.AddSingleton<IBuildGate>(provider => provider.GetRequiredService<ContractCheck>());
         services.AddSingleton<CatalogWatch>();
         services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(provider => provider.GetRequiredService<CatalogWatch>());
     }

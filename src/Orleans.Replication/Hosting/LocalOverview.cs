@@ -1,5 +1,6 @@
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Cluster.Administration;
+using Orleans.Replication.Cluster.Catalog;
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Cluster.Sites;
 using Orleans.Replication.Hosting.Health;
@@ -16,6 +17,8 @@ namespace Orleans.Replication.Hosting;
 internal sealed class LocalOverview(IReplicationHost host, IServiceProvider services, [SiloClock] TimeProvider time)
     : ISiloOverview
 {
+    private const int MaxBreaks = 20;
+
     private static readonly TimeSpan MaxNameWait = TimeSpan.FromSeconds(3);
     private static readonly TimeSpan MaxWriteAge = TimeSpan.FromMinutes(5);
 
@@ -35,6 +38,8 @@ internal sealed class LocalOverview(IReplicationHost host, IServiceProvider serv
         var problems = await Task.WhenAll(Alarms.Checked.Where(alarm => !alarm.IsOfCluster)
             .Select(alarm => alarm.FindAsync(services, time, cancellationToken))).ConfigureAwait(false);
         overview.Problems.AddRange(problems.OfType<CheckProblem>());
+        var breaks = services.GetRequiredService<ContractCheck>().OpenBreaks.Take(MaxBreaks);
+        overview.Problems.AddRange(breaks.Select(text => new CheckProblem { Check = Alarms.Contracts, Text = text }));
         return overview;
     }
 

@@ -195,9 +195,18 @@ public sealed partial record RaftReplicationOptions : RaftOptions
     /// <summary>
     /// Changes of the catalog that this silo may make when it starts, as its refusal prints them: <c>storage/Default@1</c>. The name
     /// then points to the place in this silo's settings, and its data stays behind. Each value works once. Use it when no silo
-    /// runs that could take <c>orleans-replication catalog set</c>. Default: none.
+    /// runs that could take <c>orleans-replication catalog set</c>. A value that starts with <c>contract/</c> accepts a deliberate
+    /// break of one state's class (<see cref="RefuseBreakingChanges"/>). Default: none.
     /// </summary>
     public IList<string> CatalogChanges { get; set; } = [];
+
+    /// <summary>
+    /// Whether a silo refuses to start with a build that would misread stored states, for example after a value was inserted
+    /// into an enum. Otherwise it starts, and logs one warning for each such state. A build that has served always starts
+    /// again. With this option, a new build waits for a leader before it serves. Set it also on silos without a replica.
+    /// Default: false.
+    /// </summary>
+    public bool RefuseBreakingChanges { get; set; }
 
     /// <summary>
     /// Whether code that probably loses data is refused with a <c>ReplicationConfigurationException</c>. An example is a

@@ -75,6 +75,7 @@ internal static class Breaks
         .. PointBreaks.All,
         .. BatchBreaks.All,
         .. ActivationBreaks.All,
+        .. ContractBreaks.All,
         new("an unknown outcome is a refusal", typeof(PendingCommand), nameof(PendingCommand.InDoubt), nameof(Zero)),
         new("watches get no signal", typeof(RecordWatches), nameof(RecordWatches.Signal), nameof(Nothing)),
         new("the version rises without all", typeof(VersionKeeper), "FindObstacles", nameof(NoReports)),

@@ -10,6 +10,7 @@ using Orleans.Replication.Cluster.Moves;
 using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Cluster.Sites;
 using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.Contracts;
 using Orleans.Replication.Hosting;
 using Orleans.Replication.Lifecycle;
 using Orleans.Runtime;
@@ -223,6 +224,7 @@ internal sealed class Silo(SiloCluster cluster, Machine machine) : Peer(cluster.
             .AddSingleton<ISiloTransport>(new SimulatedTransport(this, process))
             .AddSingleton<ISiloEnvironment>(new SimulatedEnvironment(cluster.Names, process))
             .AddSingleton<IClaimSource>(new SimulatedClaims(settings, cluster.Layout))
+            .AddSingleton(provider => (IDeclaredContracts)provider.GetRequiredService<IClaimSource>())
             .AddSingleton(new Serialization.Serializer(null!)) // Only operations on states use it.
             .AddRaftReplication(options =>
             {

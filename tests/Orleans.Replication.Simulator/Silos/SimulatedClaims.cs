@@ -1,6 +1,7 @@
 using Orleans.Replication.Cluster.Catalog;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Groups.Contracts;
 using Orleans.Replication.Providers.Storage;
 using Orleans.Runtime;
 
@@ -13,8 +14,11 @@ internal sealed record SiloSettings(string Service = "simulated", string Group =
 }
 
 /// <summary>Stands in for Orleans' options and manifests.</summary>
-internal sealed class SimulatedClaims(SiloSettings settings, SiloLayout layout) : IClaimSource
+internal sealed class SimulatedClaims(SiloSettings settings, SiloLayout layout) : IClaimSource, IDeclaredContracts
 {
+    /// <summary>Such a silo has no grain classes.</summary>
+    public IReadOnlyList<DeclaredContract> All => [];
+
     public const string RightData = "the catalog: a silo with a changed setting reads and writes nothing";
 
     public const string Provider = "ledger";

@@ -2,6 +2,7 @@ using Microsoft.Extensions.Logging;
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Groups.Contracts;
 using Orleans.Replication.Model;
 using Orleans.Replication.Raft;
 
@@ -35,7 +36,24 @@ internal sealed partial class CatalogCommands(
             catalog = await routes.ReadCatalogAsync(cancellationToken).ConfigureAwait(false);
         }
 
+        if (request.Forget)
+            await RemoveContractsAsync(request.Name, cancellationToken).ConfigureAwait(false);
         return new CatalogReply { Entries = { catalog.Entries.Select(catalog.Locate) }, Problems = { Problems }, IsChanged = isChanged };
+    }
+
+    /// <summary>Also runs if the catalog lacks the name already, so that a retry completes an interrupted command.</summary>
+    private async Task RemoveContractsAsync(string name, CancellationToken cancellationToken)
+    {
+        var group = routes.ClientOf(ReplicationGroups.Default);
+        while (true)
+        {
+            var noted = await ContractTable.ReadAsync(group, cancellationToken).ConfigureAwait(false);
+            var removals = noted.States.Keys.Where(state => state.CatalogName == name)
+                .Select(state => new ContractTable.Change(ContractTable.KeyOf(state), Record: default)).ToList();
+            if (removals.Count == 0)
+                return;
+            await group.ProposeAsync(ContractTable.ToCommand(noted, removals), cancellationToken).ConfigureAwait(false);
+        }
     }
 
     /// <returns>Null if there is nothing to change.</returns>

@@ -21,6 +21,7 @@ namespace Orleans.Replication.Cluster.Catalog;
 /// <param name="host">Null on a silo without a replica.</param>
 internal sealed partial class CatalogWatch(
     CatalogCheck check,
+    ContractCheck contracts,
     DataRoutes routes,
     IClaimSource claims,
     IOptions<RaftReplicationOptions> options,
@@ -65,11 +66,20 @@ internal sealed partial class CatalogWatch(
         _meter.CreateObservableGauge(
             "orleans.replication.catalog.unclaimed", () => _unclaimed.Count, "{name}", "Names with data on this silo that no silo claims.");
         observer.Subscribe(nameof(CatalogCheck.RefuseEarlyAsync), ReplicationStages.CatchUp - 1, check.RefuseEarlyAsync);
-        observer.Subscribe(nameof(CatalogCheck), ReplicationStages.CatchUp + 1, check.StartAsync);
+        observer.Subscribe(nameof(CatalogCheck), ReplicationStages.CatchUp + 1, StartAsync);
         loops.Subscribe(observer, "Catalog", ReplicationStages.CatchUp + 2, RunAsync);
+        contracts.Participate(observer, loops);
     }
 
     public void Dispose() => _meter.Dispose();
+
+    /// <summary>A build that is refused for its contracts changes no name, and one that is refused for its names is not noted.</summary>
+    private async Task StartAsync(CancellationToken cancellationToken)
+    {
+        await contracts.RefuseAsync(cancellationToken).ConfigureAwait(false);
+        await check.StartAsync(cancellationToken).ConfigureAwait(false);
+        await contracts.AdmitAsync(cancellationToken).ConfigureAwait(false);
+    }
 
     private async Task RunAsync(CancellationToken cancellationToken)
     {

@@ -2,6 +2,7 @@ using System.Reflection;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
+using Orleans.Configuration;
 using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Model;
 using Orleans.Runtime;
@@ -29,8 +30,13 @@ internal sealed partial class AliasHistory(IServiceProvider services) : ILifecyc
     public IReadOnlyList<(string Name, Type Former)> Reused { get; private set; } = [];
 
     /// <inheritdoc/>
-    public void Participate(ISiloLifecycle lifecycle) => services.GetService<LifecycleLoops>()?.Subscribe(
-        lifecycle, "recording of class names", ServiceLifecycleStage.RuntimeStorageServices, RecordAsync);
+    public void Participate(ISiloLifecycle lifecycle)
+    {
+        // A build that is refused must leave no names behind.
+        var mayBeRefused = services.GetRequiredService<IOptions<RaftReplicationOptions>>().Value.RefuseBreakingChanges;
+        var stage = mayBeRefused ? ReplicationStages.CatchUp + 2 : ServiceLifecycleStage.RuntimeStorageServices;
+        services.GetService<LifecycleLoops>()?.Subscribe(lifecycle, "recording of class names", stage, RecordAsync);
+    }
 
     /// <summary>Returns the aliases that a class name has had; none before the cluster has the table.</summary>
     /// <exception cref="ReplicationUnavailableException">The group did not answer.</exception>

@@ -22,6 +22,9 @@ namespace Orleans.Replication.Hosting.Health;
 /// </remarks>
 internal static class Alarms
 {
+    /// <summary>It has no health check, because programs with such a break have been healthy in all releases.</summary>
+    public const string Contracts = "contracts";
+
     private const bool Fails = true;
     private const bool Warns = false;
     private const string Critical = "critical";
@@ -160,6 +163,11 @@ internal static class Alarms
             Remedy = "Run 'orleans-replication catalog'. A provider or a grain class may have been renamed.",
             Rules = [new("UnclaimedData", Warning, "15m", "orleans_replication_catalog_unclaimed > 0",
                 "{{ $labels.instance }} has data that no silo claims.")],
+        },
+        new(Contracts, Warns, "A build misreads stored states", "build/changing-classes.md#at-the-start-of-a-silo")
+        {
+            When = "the build that has started last has a break of a state contract, which nobody has accepted",
+            Remedy = "Return to the former build. If the change is deliberate, restart a silo with the setting in the message.",
         },
         new("backups", Fails, "Backups have a problem", "operate/backups.md#watch-them")
         {

@@ -66,6 +66,9 @@ internal sealed record Settings(OtherStore OldStore, OtherStore NextStore)
     /// <summary>Chooses the build of <see cref="PermitGrain"/>.</summary>
     public TimeSpan ReadLease { get; init; }
 
+    /// <summary>The class of the grain type of <see cref="IDevice"/>; null for a build without it.</summary>
+    public Type? DeviceClass { get; init; }
+
     /// <summary>The period of <see cref="VisitorGrain"/>; null for a build without <see cref="Declarations"/>.</summary>
     public TimeSpan? Expiry { get; init; }
 
@@ -169,6 +172,7 @@ internal sealed record Settings(OtherStore OldStore, OtherStore NextStore)
         if (StoresBinary)
             silo.Services.AddSingleton<IGrainStorageSerializer, OrleansGrainStorageSerializer>();
         silo.Services.Configure<GrainTypeOptions>(types => types.Classes.ExceptWith(PermitGrain.ClassesOtherThan(ReadLease)));
+        silo.Services.Configure<GrainTypeOptions>(types => types.Classes.ExceptWith(DeviceBuilds.OtherThan(DeviceClass)));
         if (!node.HasAllClasses)
             silo.Services.PostConfigure<GrainTypeOptions>(types => types.Classes.ExceptWith([typeof(RareGrain), typeof(RareInboxGrain)]));
         silo.Services.AddHealthChecks().AddRaftReplicationHealthChecks();

@@ -1,5 +1,6 @@
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Model;
 using Orleans.Replication.Raft;
@@ -12,7 +13,7 @@ namespace Orleans.Replication.Providers.StateRules.Indexes;
 /// The indexes of a group (SAFETY 29). The leader derives their entries from the stored bytes, in the command or the load
 /// that changes a state. Its own commands are the steps of the <see cref="IndexKeeper"/>.
 /// </summary>
-internal sealed class IndexTable(DeclaredRules own, [SiloClock] TimeProvider time)
+internal sealed class IndexTable(DeclaredRules own, [SiloClock] TimeProvider time, IBuildGate? gate = null)
     : ProviderTable<IndexTable.Step>(TableName), IVersionedTable, ICompanionTable, IRestrictedTable, ISpaceUser
 {
     public const string TableName = "indexes";
@@ -102,6 +103,8 @@ internal sealed class IndexTable(DeclaredRules own, [SiloClock] TimeProvider tim
                     continue;
                 }
 
+                if (gate?.Refusal is { } reason)
+                    throw new InvalidOperationException(reason);
                 record ??= SelectedRecord.In(command.Records, key);
                 var selection = command.IsLoad && record.Exists && time.GetElapsedTime(began) > MaxLoadTime
                     ? Selection.Deferred

@@ -1,0 +1,237 @@
+using Microsoft.Extensions.DependencyInjection;
+using Orleans.Replication.Groups.Contracts;
+using Orleans.Replication.Lifecycle;
+using static Orleans.Replication.Simulator.Applications.DeviceBuilds;
+
+namespace Orleans.Replication.Simulator.Applications;
+
+/// <summary>A build that would misread stored states does not serve, and a build that has served always starts again.</summary>
+internal static class ChangedClasses
+{
+    public enum Storage
+    {
+        InGroup,
+        InShards,
+    }
+
+    public enum Newcomer
+    {
+        HasServed,
+        WithoutOption,
+        WithOption,
+    }
+
+    [Scenario]
+    public static async Task A_breaking_build_stops_at_its_first_silo_and_notes_nothing(Simulation sim, Storage storage)
+    {
+        var it = await DeviceCluster.StartAsync(sim, settings => In(storage, settings));
+        var before = await it.ReadNotedAsync(it.Silos[1]);
+
+        var refusal = await it.RequireRefusalAsync(it.Silos[0], it.With(typeof(Breaking)));
+        sim.Require((await it.ReadNotedAsync(it.Silos[1])).Version == before.Version, "The refused build was noted.");
+        await it.RequireStartAsync(it.Silos[0], it.With(typeof(First)));
+        await it.RequireActiveAsync();
+
+        // The entry names one contract.
+        var permit = DeviceCluster.PermitIn(refusal);
+        await it.RequireRefusalAsync(it.Silos[0], it.With(typeof(BreakingWithLevel), refuses: true, permit));
+        await it.RequireStartAsync(it.Silos[0], it.With(typeof(Breaking), refuses: true, permit));
+        await it.RequireStartAsync(it.Silos[1], it.With(typeof(Breaking)));
+        it.RequireWarnings(0);
+    }
+
+    [Scenario]
+    public static async Task A_state_without_records_may_change_in_any_way(Simulation sim, Storage storage)
+    {
+        var it = await DeviceCluster.StartAsync(sim, settings => In(storage, settings), stores: false);
+        await it.RequireStartAsync(it.Silos[0], it.With(typeof(Breaking)));
+        it.RequireWarnings(0);
+    }
+
+    [Scenario]
+    public static async Task Without_the_option_a_break_is_a_warning_until_it_is_accepted(Simulation sim)
+    {
+        var it = await DeviceCluster.StartAsync(sim, settings => settings with { Silos = 1 });
+        var silo = it.Silos[0];
+        await it.RequireStartAsync(silo, it.With(typeof(Breaking), refuses: false));
+        it.RequireWarnings(1);
+        var status = await it.Terminal.RequireAsync("status");
+        sim.Require(status.Says("Status.Active was stored as 1, which now means Pending"), $"{status}");
+        sim.Require(await silo.FindAlarmAsync() is null, "The break has changed the health.");
+
+        // Neither a restart with the option nor a safe edit repairs the records.
+        await it.RequireStartAsync(silo, it.With(typeof(Breaking)));
+        await it.RequireStartAsync(silo, it.With(typeof(BreakingWithLevel)));
+        it.RequireWarnings(3);
+        await it.RequireStartAsync(silo, it.With(typeof(BreakingWithLevel), refuses: true, DeviceCluster.PermitIn(status.Output)));
+        await it.RequireStartAsync(silo, it.With(typeof(BreakingWithLevel)));
+        it.RequireWarnings(3);
+        sim.Require(!(await it.Terminal.RequireAsync("status")).Says("misread"), "The status still shows the break.");
+    }
+
+    /// <summary>A silo without a replica has no data folder, so only the cluster knows its build.</summary>
+    [Scenario]
+    public static async Task A_rollback_is_never_refused_and_retires_the_new_members(Simulation sim)
+    {
+        var it = await DeviceCluster.StartAsync(sim, settings => settings with { HasWorker = true });
+        var worker = it.Deployment.Nodes[^1];
+        await it.Deployment.RollOutAsync(it.With(typeof(WithLevel)));
+        await it.RequireStartAsync(worker, it.With(typeof(First)));
+        await it.RequireRefusalAsync(it.Silos[0], it.With(typeof(WithName)), "was stored as int, and is now string");
+
+        await it.RequireStartAsync(it.Silos[0], it.With(typeof(Breaking), refuses: false));
+        await it.RequireStartAsync(worker, it.With(typeof(First)));
+        await it.RequireStartAsync(it.Silos[0], it.With(typeof(First)));
+        await it.RequireActiveAsync();
+        it.RequireWarnings(1);
+    }
+
+    [Scenario]
+    public static async Task Of_two_builds_that_start_at_once_and_contradict_each_other_one_serves(Simulation sim)
+    {
+        var it = await DeviceCluster.StartAsync(sim, settings => settings with { Silos = 4 });
+        Node[] pair = [it.Silos[0], it.Silos[1]];
+        foreach (var silo in pair)
+            await silo.StopAsync();
+        sim.Network.RoundTrip = Ms(50);
+        await Task.WhenAll(pair.Zip([typeof(WithLevel), typeof(WithName)], (silo, build) =>
+        {
+            it.Deployment.Settings = it.With(build);
+            return silo.StartAsync();
+        }).ToList());
+
+        sim.Require(pair.Count(silo => silo.IsServing) == 1, $"{pair.Count(silo => silo.IsServing)} of the two builds serve.");
+    }
+
+    /// <summary>Orleans' membership needs a leader too. So the silo is cut off only for the stage of the check.</summary>
+    [Scenario]
+    public static async Task Without_a_leader_only_a_new_build_with_the_option_waits(Simulation sim, Newcomer newcomer)
+    {
+        var it = await DeviceCluster.StartAsync(sim);
+        var silo = it.Silos[0];
+        await silo.StopAsync();
+        var build = newcomer == Newcomer.HasServed ? typeof(First) : typeof(Breaking);
+        var hasPassed = false;
+        var settings = it.With(build, refuses: newcomer != Newcomer.WithoutOption);
+        it.Deployment.Settings = WithSteps(
+            settings,
+            new(ReplicationStages.CatchUp - 2, () => SetCutAsync(true)),
+            new(ReplicationStages.CatchUp + 4, () => Task.FromResult(hasPassed = true)));
+        sim.Spawn(silo.StartAsync);
+        await sim.Delay(Seconds(90));
+        sim.Require(hasPassed == (newcomer != Newcomer.WithOption), $"The check has {(hasPassed ? "" : "not ")}ended.");
+
+        // The others have declared the silo dead meanwhile, so it starts once more.
+        it.Deployment.Settings = settings;
+        await SetCutAsync(false);
+        await sim.Delay(Seconds(40));
+        var isRefused = silo.LastExit?.Contains("which now means", StringComparison.Ordinal) == true;
+        sim.Require(isRefused == (newcomer == Newcomer.WithOption), $"The silo has ended with: {silo.LastExit}");
+
+        Task SetCutAsync(bool isCut)
+        {
+            foreach (var other in it.Silos.Skip(1))
+            {
+                sim.Network[silo.Machine, other.Machine].Fault = isCut ? LinkFault.Cut : default;
+                sim.Network[other.Machine, silo.Machine].Fault = isCut ? LinkFault.Cut : default;
+            }
+
+            return sim.Delay(Seconds(5));
+        }
+    }
+
+    [Scenario]
+    public static async Task A_restore_brings_the_contracts_back_and_the_folder_knows_its_later_build(Simulation sim)
+    {
+        var it = await DeviceCluster.StartAsync(sim, settings => settings with { Silos = 1 });
+        var silo = it.Silos[0];
+        var backup = it.Terminal.NewFile();
+        await it.Terminal.RequireAsync($"backup {backup}");
+        var permit = DeviceCluster.PermitIn(await it.RequireRefusalAsync(silo, it.With(typeof(Breaking))));
+        await it.RequireStartAsync(silo, it.With(typeof(Breaking), refuses: true, permit));
+
+        await silo.StopAsync();
+        await it.Terminal.RequireAsync($"restore {backup} --data {silo.Machine.Folder} --replace");
+        await it.RequireStartAsync(silo, it.With(typeof(Breaking)));
+        it.RequireWarnings(1);
+
+        silo.Wipe();
+        await it.RequireRefusalAsync(silo, it.With(typeof(Breaking)) with { RestoreFrom = backup });
+        await it.RequireStartAsync(silo, it.With(typeof(First)));
+        await it.RequireActiveAsync();
+    }
+
+    [Scenario]
+    public static async Task A_silo_judges_only_its_own_states_and_removes_no_contract(Simulation sim)
+    {
+        var it = await DeviceCluster.StartAsync(sim, settings => settings with { Silos = 1, HasWorker = true });
+        var (silo, worker) = (it.Silos[0], it.Deployment.Nodes[1]);
+        await it.RequireStartAsync(silo, it.With(null));
+        await it.RequireRefusalAsync(worker, it.With(typeof(Breaking)));
+        await it.RequireStartAsync(worker, it.With(typeof(WithLevel)));
+        await it.RequireActiveAsync();
+        await it.RequireStartAsync(worker, it.With(null));
+        await it.RequireRefusalAsync(worker, it.With(typeof(WithName)), "is now string");
+
+        await it.RequireStartAsync(worker, it.With(null));
+        await it.Terminal.RequireAsync($"catalog forget grain/{DeviceBuilds.Type}/{State}");
+        var noted = (await it.ReadNotedAsync(silo)).States.Keys;
+        sim.Require(noted.Any() && noted.All(state => state.GrainType != DeviceBuilds.Type), "The contract stays, or all are gone.");
+    }
+
+    /// <summary>A silo with <see cref="Settings.Version"/> 7 holds the cluster at the version of release 0.6.0.</summary>
+    [Scenario]
+    public static async Task Beside_earlier_releases_nothing_is_noted_and_those_builds_can_return(Simulation sim)
+    {
+        var it = await DeviceCluster.StartAsync(
+            sim, settings => settings with { Version = ContractTable.SinceVersion - 1, HasWorker = true });
+        var upgraded = it.With(typeof(Breaking)) with { Version = ClusterVersions.Newest };
+        await it.RequireStartAsync(it.Silos[0], upgraded);
+        await it.RequireStartAsync(it.Deployment.Nodes[^1], upgraded);
+        await sim.Delay(Seconds(10));
+        sim.Require((await it.ReadNotedAsync(it.Silos[0])).Version == 0, "A contract was noted before the rise.");
+
+        await it.Deployment.RollOutAsync(it.With(typeof(First)));
+        await it.Terminal.RequireAsync("raise-version");
+        await sim.Delay(Seconds(15));
+        await it.RequireRefusalAsync(it.Silos[1], it.With(typeof(Breaking)));
+        await it.RequireStartAsync(it.Silos[1], it.With(typeof(First)));
+        await it.RequireStartAsync(it.Silos[0], it.With(typeof(Breaking)));
+    }
+
+    [Scenario]
+    public static async Task A_build_that_will_be_refused_runs_no_operation_while_it_leads(Simulation sim)
+    {
+        var it = await DeviceCluster.StartAsync(sim, settings => settings with { Silos = 1, HasClient = true });
+        var (silo, client) = (it.Silos[0], it.Deployment.Nodes[1]);
+        await silo.StopAsync();
+        it.Deployment.Settings = WithSteps(
+            it.With(typeof(Breaking)), new Step(ReplicationStages.CatchUp - 2, () => sim.Delay(Seconds(40))));
+        var starting = silo.StartAsync();
+        await sim.Delay(Seconds(20));
+
+        var state = new StateReference<Permit>(GrainId.Create(PermitGrain.Type, "a"), PermitGrain.State);
+        var call = await Task.WhenAny(client.CallAsync(
+            services => services.GetRequiredService<IReplicationGroup>().GetState(state).ApplyAsync(new SetPermit(1)).AsTask()));
+        sim.Require(call.Exception?.InnerException is OperationNotYetAvailableException, $"The call has ended with: {call.Exception}");
+        await starting;
+    }
+
+    private static Settings In(Storage storage, Settings settings) =>
+        storage == Storage.InShards ? settings with { HasShards = true, Place = Settings.Set } : settings;
+
+    private static Settings WithSteps(Settings settings, params Step[] steps) => settings with
+    {
+        More = silo =>
+        {
+            settings.More!(silo);
+            Array.ForEach(steps, step => silo.Services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(step));
+        },
+    };
+
+    /// <summary>Runs in a stage of the silo's start.</summary>
+    private sealed class Step(int stage, Func<Task> run) : ILifecycleParticipant<ISiloLifecycle>
+    {
+        public void Participate(ISiloLifecycle lifecycle) => lifecycle.Subscribe($"step {stage}", stage, _ => run());
+    }
+}

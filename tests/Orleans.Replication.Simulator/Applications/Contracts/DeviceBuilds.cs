@@ -1,0 +1,86 @@
+namespace Orleans.Replication.Simulator.Applications;
+
+internal interface IDevice : IGrainWithStringKey
+{
+    /// <summary>Stores the status <c>Active</c>, and returns the etag.</summary>
+    Task<string?> Activate();
+
+    Task<string> ReadStatus();
+}
+
+/// <summary>One grain type in five builds. A silo has its <see cref="Settings.DeviceClass"/>.</summary>
+internal static class DeviceBuilds
+{
+    public const string Type = "device";
+    public const string State = "device";
+
+    internal enum Status
+    {
+        New,
+        Active,
+    }
+
+    internal enum InsertedStatus
+    {
+        New,
+        Pending,
+        Active,
+    }
+
+    public static IEnumerable<Type> OtherThan(Type? build) =>
+        new[] { typeof(First), typeof(WithLevel), typeof(WithName), typeof(Breaking), typeof(BreakingWithLevel) }
+            .Where(other => other != build);
+
+    [GenerateSerializer]
+    internal sealed record Plain<TStatus>(TStatus Status)
+    {
+        public Plain()
+            : this(default(TStatus)!)
+        {
+        }
+    }
+
+    [GenerateSerializer]
+    internal sealed record Extended<TStatus, TExtra>(TStatus Status, TExtra? Extra)
+    {
+        public Extended()
+            : this(default!, default)
+        {
+        }
+    }
+
+    internal abstract class DeviceGrain<TState>(IPersistentState<TState> state, TState active) : Grain, IDevice
+    {
+        public async Task<string?> Activate()
+        {
+            state.State = active;
+            await state.WriteStateAsync();
+            return state.Etag;
+        }
+
+        public Task<string> ReadStatus() => Task.FromResult($"{typeof(TState).GetProperty("Status")!.GetValue(state.State)}");
+    }
+
+    [GrainType(Type)]
+    internal sealed class First([PersistentState(State)] IPersistentState<Plain<Status>> state)
+        : DeviceGrain<Plain<Status>>(state, new(Status.Active));
+
+    /// <summary>A safe edit of <see cref="First"/>.</summary>
+    [GrainType(Type)]
+    internal sealed class WithLevel([PersistentState(State)] IPersistentState<Extended<Status, int>> state)
+        : DeviceGrain<Extended<Status, int>>(state, new(Status.Active, 7));
+
+    /// <summary>Another safe edit of <see cref="First"/>. It cannot read the records of <see cref="WithLevel"/>.</summary>
+    [GrainType(Type)]
+    internal sealed class WithName([PersistentState(State)] IPersistentState<Extended<Status, string>> state)
+        : DeviceGrain<Extended<Status, string>>(state, new(Status.Active, "name"));
+
+    [GrainType(Type)]
+    internal sealed class Breaking([PersistentState(State)] IPersistentState<Plain<InsertedStatus>> state)
+        : DeviceGrain<Plain<InsertedStatus>>(state, new(InsertedStatus.Active));
+
+    /// <summary>A safe edit of <see cref="Breaking"/>.</summary>
+    [GrainType(Type)]
+    internal sealed class BreakingWithLevel([PersistentState(State)] IPersistentState<Extended<InsertedStatus, int>> state)
+        : DeviceGrain<Extended<InsertedStatus, int>>(state, new(InsertedStatus.Active, 7));
+}

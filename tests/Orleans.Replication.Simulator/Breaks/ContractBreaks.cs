@@ -1,0 +1,28 @@
+using Orleans.Replication.Cluster.Catalog;
+using Orleans.Replication.Groups.Contracts;
+using Orleans.Replication.Simulator.Applications;
+using static Orleans.Replication.Simulator.Breaks;
+
+namespace Orleans.Replication.Simulator;
+
+/// <summary>One break for each guard of the state contracts.</summary>
+internal static class ContractBreaks
+{
+    public static IEnumerable<Break> All =>
+    [
+        new("contracts: a noted contract is refused", typeof(ContractRules), nameof(ContractRules.HasServed), nameof(Never),
+            Of(nameof(ChangedClasses.A_rollback_is_never_refused_and_retires_the_new_members))),
+        new("contracts: a folder forgets its builds", typeof(ServedContracts), nameof(ServedContracts.Add), nameof(Nothing),
+            Of(nameof(ChangedClasses.Beside_earlier_releases_nothing_is_noted_and_those_builds_can_return))),
+        new("contracts: a refused build runs operations", typeof(ContractCheck), nameof(ContractCheck.Refusal), nameof(NoRefusal),
+            Of(nameof(ChangedClasses.A_build_that_will_be_refused_runs_no_operation_while_it_leads))),
+    ];
+
+    private static string Of(string scenario) => $"{nameof(ChangedClasses)}.{scenario}";
+
+    private static bool Never(out bool __result) => Return(false, out __result);
+
+    private static bool Nothing() => false;
+
+    private static bool NoRefusal(out string? __result) => Return(null, out __result);
+}
