@@ -1,0 +1,111 @@
+using Orleans.Replication.Groups.Contracts;
+using Orleans.Replication.Model;
+
+namespace Orleans.Replication.Testing.Contracts;
+
+/// <summary>The checked-in contracts of an application.</summary>
+/// <param name="mayWrite">False on a build server, where a change of the file would be lost.</param>
+internal sealed class ContractFile(string path, bool mayWrite)
+{
+    private const int MaxShownLines = 20;
+
+    private const string Header = """
+        # What this application stores. StateContracts.Verify writes this file: review its changes, and check it in.
+        # Keep the retired lines. Stored records may still have those members.
+        """;
+
+    /// <returns>The notes.</returns>
+    /// <exception cref="ReplicationConfigurationException">See <see cref="StateContracts"/>.</exception>
+    public List<string> Verify(IReadOnlyList<DeclaredContract> declared, IList<string> permits)
+    {
+        if (declared is not [{ Build: var build }, ..])
+        {
+            throw new ReplicationConfigurationException(
+                "No grain class declares a state in a Raft provider, so there is nothing to verify. Pass the method that adds "
+                + "the providers of the silo, and reference the project with the grain classes.");
+        }
+
+        var text = File.Exists(path) ? File.ReadAllText(path) : null;
+        var former = Parse(text ?? "");
+        var retired = new Retirements();
+        var notes = Compare(former, declared, permits, retired);
+        var lines = ContractText.Write(retired.AddTo(build));
+        var formerLines = ContractText.Write(former);
+        if (lines == formerLines)
+            return notes;
+        if (!mayWrite)
+        {
+            throw new ReplicationConfigurationException(
+                $"'{path}' is {(text is null ? "missing" : "outdated")}. The variable CI is set, so the file is not written. Run "
+                + $"this test on your machine, and check the file in.{(text is null ? "" : Differences(formerLines, lines))}");
+        }
+
+        var lineEnd = text?.Contains("\r\n", StringComparison.Ordinal) == true ? "\r\n" : "\n";
+        Directory.CreateDirectory(Path.GetDirectoryName(path)!);
+        File.WriteAllText(path, $"{Header}\n\n{lines}".ReplaceLineEndings(lineEnd));
+        return notes;
+    }
+
+    private static string Differences(string former, string now)
+    {
+        var (before, after) = (WithOwners(former), WithOwners(now));
+        var changed = before.Except(after).Select(line => $"- {line}").Concat(after.Except(before).Select(line => $"+ {line}"));
+        return string.Concat(changed.Take(MaxShownLines).Select(line => Environment.NewLine + line));
+
+        static List<string> WithOwners(string text)
+        {
+            var owner = "";
+            return [.. text.Split('\n', StringSplitOptions.RemoveEmptyEntries)
+                .Select(line => line.StartsWith(' ') ? $"{owner}: {line.Trim()}" : owner = line)];
+        }
+    }
+
+    /// <summary>A new state with the type of a vanished one is probably that state under a new name.</summary>
+    private static ContractFindings CompareWithVanished(StateContract now, List<StateContract> vanished)
+    {
+        if (vanished.Find(one => one.Type.Text == now.Type.Text) is not { } renamed)
+            return new([], []);
+        vanished.Remove(renamed);
+        return new(
+            [$"It looks like {renamed.Address} with a new name or provider, and its grains would start empty. Keep the former "
+                + $"names, for example with [GrainType(\"{renamed.Address.GrainType}\")]."],
+            []);
+    }
+
+    private List<string> Compare(
+        ContractSet former, IReadOnlyList<DeclaredContract> declared, IList<string> permits, Retirements retired)
+    {
+        var vanished = former.States.Values.ExceptBy(declared.Select(own => own.Address), state => state.Address).ToList();
+        List<string> breaks = [], notes = [];
+        foreach (var own in declared)
+        {
+            var found = former.States.TryGetValue(own.Address, out var state)
+                ? ContractComparison.Compare(former, state, own.Build, own.State, retired)
+                : CompareWithVanished(own.State, vanished);
+            notes.AddRange(found.Notes.Select(note => $"In {own.Address}: {note}"));
+            if (found.Breaks.Count == 0 || permits.Contains(own.Permit))
+                continue;
+            var all = string.Concat(found.Breaks.Take(MaxShownLines).Select(one => $"\n  {one}"));
+            breaks.Add($"This build would misread {own.Address}.{all}\n  If the change is deliberate, add this entry to "
+                + $"CatalogChanges, in the test and on the silos: \"{own.Permit}\"");
+        }
+
+        notes.AddRange(vanished.Select(state => $"This build no longer declares {state.Address}. Its records stay unused."));
+        if (breaks.Count == 0)
+            return notes.ConvertAll(UserText.Printable);
+        throw new ReplicationConfigurationException(UserText.PrintableLines(
+            $"Stored states would not stay readable. '{path}' is unchanged.\n{string.Join('\n', breaks)}"));
+    }
+
+    private ContractSet Parse(string text)
+    {
+        try
+        {
+            return ContractText.Parse(text);
+        }
+        catch (FormatException error)
+        {
+            throw new ReplicationConfigurationException($"'{path}' is malformed, and is unchanged. {error.Message}", error);
+        }
+    }
+}

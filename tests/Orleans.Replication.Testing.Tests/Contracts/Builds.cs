@@ -1,0 +1,67 @@
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Options;
+using Newtonsoft.Json;
+using Orleans.Replication.Groups.Contracts;
+using Orleans.Replication.Groups.TypeNames;
+using Orleans.Replication.Groups.Values;
+using Orleans.Serialization.Configuration;
+
+namespace Orleans.Replication.Testing.Tests.Contracts;
+
+/// <summary>
+/// Describes and compares classes as if they were of several builds. The words <c>Before</c> and <c>Later</c> in a name
+/// count as <c>After</c>, so that the classes of all builds can be in one assembly.
+/// </summary>
+public sealed class Builds : IDisposable
+{
+    public const string Binary = "binary";
+    public const string Json = "json";
+
+    private static readonly StateAddress Address = new("player", "state", "storage/Default");
+
+    private readonly IHost _host = Host.CreateEmptyApplicationBuilder(null).UseOrleans(silo => silo
+        .AddRaftReplication()
+        .UseRaftClustering()
+        .AddRaftGrainStorage(Binary, options => options.UseBinarySerializer = true)
+        .AddRaftGrainStorage(Json)).Build();
+
+    private KnownClasses Classes => field ??= new(
+        _host.Services.GetRequiredService<IOptions<TypeManifestOptions>>().Value,
+        [new FormerTypeName("Shop.Inventory", typeof(Edits.RenamedWithFormerName.After))]);
+
+    public void Dispose() => _host.Dispose();
+
+    internal ProviderValues ValuesOf(string format) => ProviderValues.Of(_host.Services, "storage", format);
+
+    /// <summary>Returns the contract of a state, as a later build reads it from the text.</summary>
+    internal ContractSet Describe(string format, Type type, Action<JsonSerializerSettings>? change = null)
+    {
+        var set = new ContractSet();
+        var settings = new JsonSerializerSettings(ValuesOf(Json).JsonSettings!);
+        change?.Invoke(settings);
+        ContractReader reader = format == Binary
+            ? new BinaryContractReader(set, Classes)
+            : new JsonContractReader(Json, settings, set, Classes);
+        set.States[Address] = new(Address, format, reader.Naming, reader.Read(type));
+        return Edit(Edit(set, "Before", "After"), "Later", "After");
+    }
+
+    internal static ContractSet Edit(ContractSet set, string text, string replacement) =>
+        ContractText.Parse(ContractText.Write(set).Replace(text, replacement, StringComparison.Ordinal));
+
+    /// <summary>Returns the findings of the last build. The earlier builds have passed their retired members on.</summary>
+    internal static ContractFindings Compare(params ContractSet[] builds)
+    {
+        var noted = builds[0];
+        ContractFindings? found = null;
+        foreach (var build in builds[1..])
+        {
+            var retired = new Retirements();
+            found = ContractComparison.Compare(noted, noted.States[Address], build, build.States[Address], retired);
+            noted = ContractText.Parse(ContractText.Write(retired.AddTo(build)));
+        }
+
+        return found!;
+    }
+}

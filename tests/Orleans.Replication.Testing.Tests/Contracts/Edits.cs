@@ -1,0 +1,721 @@
+using Newtonsoft.Json;
+using Newtonsoft.Json.Converters;
+
+namespace Orleans.Replication.Testing.Tests.Contracts;
+
+/// <summary>Each nested class is one edit, with the class of a state in two or three <see cref="Builds"/>.</summary>
+internal static class Edits
+{
+    internal static class AddedMember
+    {
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public int Gold { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(0)] public int Gold { get; set; }
+            [Id(1)] public int Level { get; set; }
+        }
+    }
+
+    internal static class RemovedMember
+    {
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public int Gold { get; set; }
+            [Id(1)] public int Level { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(1)] public int Level { get; set; }
+        }
+    }
+
+    internal static class RenamedMember
+    {
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public int Gold { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(0)] public int Coins { get; set; }
+        }
+    }
+
+    internal static class RenamedWithStoredName
+    {
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public int Gold { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(0), JsonProperty("Gold")] public int Coins { get; set; }
+        }
+    }
+
+    internal static class RenamedWithSetter
+    {
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public int Gold { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(0)] public int Coins { get; set; }
+            public int Gold { set => Coins = value; }
+        }
+    }
+
+    internal static class SwappedIds
+    {
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public int Gold { get; set; }
+            [Id(1)] public int Level { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(1)] public int Gold { get; set; }
+            [Id(0)] public int Level { get; set; }
+        }
+    }
+
+    internal static class OtherId
+    {
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public int Gold { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(5)] public int Gold { get; set; }
+        }
+    }
+
+    internal static class FilledFromOldMember
+    {
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public int Gold { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(0), JsonProperty("Gold")] public int OldGold { get; set; }
+            [Id(1), JsonProperty("Gold2")] public decimal? Gold { get; set; }
+        }
+    }
+
+    internal static class ReusedId
+    {
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public int Gold { get; set; }
+            [Id(1)] public int Level { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(0)] public int Gold { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class Later
+        {
+            [Id(0)] public int Gold { get; set; }
+            [Id(1)] public int Bans { get; set; }
+        }
+    }
+
+    internal static class ReturnedMember
+    {
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public int Gold { get; set; }
+            [Id(1)] public int Level { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(0)] public int Gold { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class Later
+        {
+            [Id(0)] public int Gold { get; set; }
+            [Id(1)] public int Level { get; set; }
+        }
+    }
+
+    internal static class ReturnedWithOtherType
+    {
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public int Gold { get; set; }
+            [Id(1)] public int Level { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(0)] public int Gold { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class Later
+        {
+            [Id(0)] public int Gold { get; set; }
+            [Id(1)] public Guid Level { get; set; }
+        }
+    }
+
+    internal static class LostSetter
+    {
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public int Gold { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(0)] public int Gold { get; }
+        }
+    }
+
+    internal static class PrivateSetter
+    {
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public int Gold { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(0)] public int Gold { get; private set; }
+        }
+    }
+
+    internal static class ListWithoutSetter
+    {
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public List<int> Items { get; set; } = [];
+        }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(0)] public List<int> Items { get; } = [];
+        }
+    }
+
+    internal static class RequiredMember
+    {
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public int Gold { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(0)] public int Gold { get; set; }
+            [Id(1), JsonRequired] public string? Name { get; set; }
+        }
+    }
+
+    internal static class ClassToRecord
+    {
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public int Gold { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed record After
+        {
+            [Id(0)] public int Gold { get; set; }
+        }
+    }
+
+    internal static class ClassToPlainRecord
+    {
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public int Gold { get; set; }
+        }
+
+        [GenerateSerializer(IncludePrimaryConstructorParameters = false)]
+        internal sealed record After
+        {
+            [Id(0)] public int Gold { get; set; }
+        }
+    }
+
+    internal static class InsertedParameter
+    {
+        [GenerateSerializer]
+        internal sealed record Before(int Gold, int Level);
+
+        [GenerateSerializer]
+        internal sealed record After(int Gold, int Gems, int Level);
+    }
+
+    internal static class LastParameter
+    {
+        [GenerateSerializer]
+        internal sealed record Before(int Gold);
+
+        [GenerateSerializer]
+        internal sealed record After(int Gold, int Level);
+    }
+
+    internal static class PulledUp
+    {
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public int Gold { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal abstract class AfterBase
+        {
+            [Id(0)] public int Gold { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class After : AfterBase;
+    }
+
+    internal static class EmptyBase
+    {
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public int Gold { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal abstract class AfterBase;
+
+        [GenerateSerializer]
+        internal sealed class After : AfterBase
+        {
+            [Id(0)] public int Gold { get; set; }
+        }
+    }
+
+    internal static class AppendedValue
+    {
+        internal enum BeforeKind { New, Active }
+
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public BeforeKind Kind { get; set; }
+        }
+
+        internal enum AfterKind { New, Active, Banned }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(0)] public AfterKind Kind { get; set; }
+        }
+    }
+
+    internal static class InsertedValue
+    {
+        internal enum BeforeKind { New, Active }
+
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public BeforeKind Kind { get; set; }
+        }
+
+        internal enum AfterKind { New, Pending, Active }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(0)] public AfterKind Kind { get; set; }
+        }
+    }
+
+    internal static class RenamedValue
+    {
+        internal enum BeforeKind { New, Active }
+
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public BeforeKind Kind { get; set; }
+        }
+
+        internal enum AfterKind { New, Enabled }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(0)] public AfterKind Kind { get; set; }
+        }
+    }
+
+    internal static class ReusedNumber
+    {
+        internal enum BeforeKind { New, Active }
+
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public BeforeKind Kind { get; set; }
+        }
+
+        internal enum AfterKind { New }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(0)] public AfterKind Kind { get; set; }
+        }
+
+        internal enum LaterKind { New, Banned }
+
+        [GenerateSerializer]
+        internal sealed class Later
+        {
+            [Id(0)] public LaterKind Kind { get; set; }
+        }
+    }
+
+    internal static class NewFlag
+    {
+        [Flags]
+        internal enum BeforeKind { None = 0, Read = 1, Write = 2, All = 3 }
+
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public BeforeKind Kind { get; set; }
+        }
+
+        [Flags]
+        internal enum AfterKind { None = 0, Read = 1, Write = 2, Run = 4, All = 7 }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(0)] public AfterKind Kind { get; set; }
+        }
+    }
+
+    internal static class InsertedName
+    {
+        internal enum BeforeKind { New, Active }
+
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0), JsonConverter(typeof(StringEnumConverter))] public BeforeKind Kind { get; set; }
+        }
+
+        internal enum AfterKind { New, Pending, Active }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(0), JsonConverter(typeof(StringEnumConverter))] public AfterKind Kind { get; set; }
+        }
+    }
+
+    internal static class RenamedName
+    {
+        internal enum BeforeKind { New, Active }
+
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0), JsonConverter(typeof(StringEnumConverter))] public BeforeKind Kind { get; set; }
+        }
+
+        internal enum AfterKind { New, Enabled }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(0), JsonConverter(typeof(StringEnumConverter))] public AfterKind Kind { get; set; }
+        }
+    }
+
+    internal static class RenamedKey
+    {
+        internal enum BeforeKind { New, Active }
+
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public Dictionary<BeforeKind, int>? Kind { get; set; }
+        }
+
+        internal enum AfterKind { New, Enabled }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(0)] public Dictionary<AfterKind, int>? Kind { get; set; }
+        }
+    }
+
+    internal static class InsertedAfterConverter
+    {
+        internal enum BeforeKind { New, Active }
+
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public BeforeKind Kind { get; set; }
+        }
+
+        internal enum AfterKind { New, Active }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(0), JsonConverter(typeof(StringEnumConverter))] public AfterKind Kind { get; set; }
+        }
+
+        internal enum LaterKind { New, Pending, Active }
+
+        [GenerateSerializer]
+        internal sealed class Later
+        {
+            [Id(0), JsonConverter(typeof(StringEnumConverter))] public LaterKind Kind { get; set; }
+        }
+    }
+
+    internal static class WithConverter
+    {
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public DateTime At { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(0), JsonConverter(typeof(UnixDateTimeConverter))] public DateTime At { get; set; }
+        }
+    }
+
+    internal static class RenamedItem
+    {
+        [GenerateSerializer]
+        internal sealed class Sword
+        {
+            [Id(0)] public int Gold { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public Sword? Item { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class Blade
+        {
+            [Id(0)] public int Gold { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(0)] public Blade? Item { get; set; }
+        }
+    }
+
+    internal static class RenamedWithAlias
+    {
+        [GenerateSerializer, Alias("Before-sword")]
+        internal sealed class BeforeSword
+        {
+            [Id(0)] public int Gold { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public List<BeforeSword>? Items { get; set; }
+        }
+
+        [GenerateSerializer, Alias("After-sword")]
+        internal sealed class Blade
+        {
+            [Id(0)] public int Gold { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(0)] public List<Blade>? Items { get; set; }
+        }
+    }
+
+    internal static class RemovedSubclass
+    {
+        internal interface IBeforeItem;
+
+        [GenerateSerializer]
+        internal sealed class BeforeSword : IBeforeItem
+        {
+            [Id(0)] public int Gold { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class BeforeAxe : IBeforeItem
+        {
+            [Id(0)] public int Gold { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public IBeforeItem? Item { get; set; }
+        }
+
+        internal interface IAfterItem;
+
+        [GenerateSerializer]
+        internal sealed class AfterSword : IAfterItem
+        {
+            [Id(0)] public int Gold { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(0)] public IAfterItem? Item { get; set; }
+        }
+    }
+
+    internal static class ChangedSubclass
+    {
+        [GenerateSerializer]
+        internal abstract class BeforeItem;
+
+        [GenerateSerializer]
+        internal sealed class BeforeSword : BeforeItem
+        {
+            [Id(0)] public int Gold { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public BeforeItem? Item { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal abstract class AfterItem;
+
+        [GenerateSerializer]
+        internal sealed class AfterSword : AfterItem
+        {
+            [Id(0)] public Guid Gold { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(0)] public AfterItem? Item { get; set; }
+        }
+    }
+
+    internal static class Endless
+    {
+        [GenerateSerializer]
+        internal sealed class BeforeNode<T>
+        {
+            [Id(0)] public BeforeNode<List<T>>? Next { get; set; }
+            [Id(1)] public BeforeNode<T>? Same { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public BeforeNode<int>? Node { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class AfterNode<T>
+        {
+            [Id(0)] public AfterNode<List<T>>? Next { get; set; }
+            [Id(1)] public AfterNode<T>? Same { get; set; }
+            [Id(2)] public int Level { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(0)] public AfterNode<int>? Node { get; set; }
+        }
+    }
+
+    internal static class RenamedWithFormerName
+    {
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(0)] public int Gold { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class Later
+        {
+            [Id(0)] public int Gold { get; set; }
+        }
+    }
+}
