@@ -1,3 +1,4 @@
+using System.Buffers;
 using System.Globalization;
 using System.Text;
 
@@ -20,6 +21,8 @@ internal sealed class StoredType
 
     /// <summary>The argument is an enum whose values JSON stores by their names.</summary>
     public const string ByNameName = "names";
+
+    private static readonly SearchValues<char> Signs = SearchValues.Create("<>,?[]");
 
     public StoredType(string name, params StoredType[] arguments)
     {
@@ -91,13 +94,13 @@ internal sealed class StoredType
     public override string ToString() => Text;
 
     private static bool IsSpecial(char letter) =>
-        char.IsWhiteSpace(letter) || char.IsControl(letter) || "%<>,?[]/".Contains(letter, StringComparison.Ordinal);
+        char.IsWhiteSpace(letter) || char.IsControl(letter) || Signs.Contains(letter) || letter is '%' or '/';
 
     private static FormatException NotAType() => new("A type is malformed.");
 
     private static StoredType Parse(ref ReadOnlySpan<char> text, int depth)
     {
-        var end = text.IndexOfAny("<>,?[]") is >= 0 and var sign ? sign : text.Length;
+        var end = text.IndexOfAny(Signs) is >= 0 and var sign ? sign : text.Length;
         if (end == 0 || depth > 4 * MaxDepth)
             throw NotAType();
         var name = text[..end].ToString();
