@@ -388,6 +388,12 @@ internal sealed class LogHolder(string dataDirectory, int segmentBytes) : IDispo
     /// <summary>The disk with the data of all groups. The folder must exist.</summary>
     public FreeSpace Disk => _disk ??= new(dataDirectory);
 
+    /// <summary>
+    /// The locked file <c>log/lock</c>; null before the first group opens. It stays locked until the node stops. The lock of a
+    /// group's folder does not: it is released while a failed replica is replaced.
+    /// </summary>
+    public FileStream? FolderLock => _lock;
+
     /// <summary>The version of the folder that contains the log.</summary>
     public DataFolderVersion FolderVersion { get; } = new(dataDirectory);
 

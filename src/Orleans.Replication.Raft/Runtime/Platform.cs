@@ -48,6 +48,9 @@ internal class Platform
     {
     }
 
+    /// <inheritdoc cref="LockIdentity.Find"/>
+    public virtual string? IdentifyLock(FileStream locked) => LockIdentity.Find(locked);
+
     /// <summary>Returns the size and the free space of the disk with this folder; null if the system does not report them.</summary>
     public virtual (long Size, long Free)? MeasureDisk(string folder)
     {

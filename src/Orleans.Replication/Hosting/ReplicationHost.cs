@@ -57,6 +57,9 @@ internal sealed partial class ReplicationHost(
     public IReadOnlyList<RaftGroup> Groups => Started().Groups;
 
     /// <inheritdoc/>
+    public FileStream? FolderLock => _running?.Node.Logs.FolderLock;
+
+    /// <inheritdoc/>
     public RaftGroup GetGroup(string name)
     {
         ArgumentException.ThrowIfNullOrEmpty(name);

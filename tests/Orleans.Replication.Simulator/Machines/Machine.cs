@@ -6,6 +6,8 @@ namespace Orleans.Replication.Simulator;
 internal sealed class Machine
 {
     private readonly Simulation _sim;
+    private int _boots;
+    private int _disks;
 
     public Machine(Simulation sim, string id, string folder, Clock clock)
     {
@@ -30,6 +32,9 @@ internal sealed class Machine
 
     /// <summary>True if the data folder was replaced by an older copy. The product reports that as damage.</summary>
     public bool HasOlderCopy { get; set; }
+
+    /// <summary>Names the running kernel and the lock of the data folder. Only the restart of a process keeps both.</summary>
+    public string LockIdentity => $"machine {Id}, boot {_boots}, disk {_disks}";
 
     /// <summary>Starts a new process. Kills the old one, if there is one.</summary>
     public SimProcess Boot()
@@ -59,6 +64,7 @@ internal sealed class Machine
     public void LosePower()
     {
         HasPower = false;
+        _boots++;
         Kill();
         Disk.Log.LoseUnflushed();
     }
@@ -67,6 +73,7 @@ internal sealed class Machine
     public void Wipe()
     {
         Kill();
+        _disks++;
         Disk.Log.Forget();
         if (Directory.Exists(Folder))
             Directory.Delete(Folder, recursive: true);

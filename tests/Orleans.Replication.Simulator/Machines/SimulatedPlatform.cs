@@ -64,6 +64,9 @@ internal sealed class SimulatedPlatform(Simulation sim) : Platform
 
     public override (long Size, long Free)? MeasureDisk(string folder) => Scheduler.Running.Machine?.Disk.Space;
 
+    /// <summary>All machines share the real kernel, and a kill replaces the real lock files.</summary>
+    public override string? IdentifyLock(FileStream locked) => Scheduler.Running.Machine?.LockIdentity;
+
     public override void BeforeDiskAccess(DiskAccess access)
     {
         if (Scheduler.Running.Machine?.Disk is not { } disk || _isWritingLog)

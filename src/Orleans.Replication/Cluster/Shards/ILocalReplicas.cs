@@ -7,6 +7,9 @@ namespace Orleans.Replication.Cluster.Shards;
 /// <summary>The replicas of this silo, with the methods that add and remove those of shards.</summary>
 internal interface ILocalReplicas : IReplicationHost
 {
+    /// <summary>The file whose lock keeps other processes out of the data folder until this silo stops; null before the start.</summary>
+    FileStream? FolderLock { get; }
+
     /// <summary>Finds the replica of a group on this silo; null when there is none.</summary>
     RaftGroup? Find(string name);
 

@@ -19,6 +19,7 @@ internal static class LeaseHosting
             return;
         services.TryAddSingleton<LifecycleLoops>();
         services.TryAddSingleton<ILeaseClient, LeaseClient>();
+        services.AddSingleton<FormerLease>();
         services.AddSingleton<SiloLease>();
         services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(provider => provider.GetRequiredService<SiloLease>());
         InternalParts.AddTo(services);

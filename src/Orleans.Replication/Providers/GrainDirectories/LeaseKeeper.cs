@@ -25,7 +25,7 @@ internal enum LeaseWish : byte
     /// <summary>More time for a lease that it has received.</summary>
     Renew,
 
-    /// <summary>The end of its lease, because it stops.</summary>
+    /// <summary>The end of its lease, because it stops. The next process in its data folder can ask that for it (SAFETY 37).</summary>
     Release,
 }
 

@@ -20,6 +20,7 @@ internal sealed partial class SiloLease : ILifecycleParticipant<ISiloLifecycle>,
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(100);
 
     private readonly ILeaseClient _client;
+    private readonly FormerLease _former;
     private readonly LifecycleLoops _loops;
     private readonly TimeProvider _clock;
     private readonly ILogger _logger;
@@ -46,11 +47,12 @@ internal sealed partial class SiloLease : ILifecycleParticipant<ISiloLifecycle>,
 
     public SiloLease(
         ILeaseClient client, IOptions<RaftReplicationOptions> options, IOptions<SiloMessagingOptions> messaging, ILocalSiloDetails self,
-        LifecycleLoops loops, [SiloClock] TimeProvider time, ILoggerFactory loggers)
+        FormerLease former, LifecycleLoops loops, [SiloClock] TimeProvider time, ILoggerFactory loggers)
     {
         (_client, _loops, _clock, _logger) = (client, loops, LeaseClock.Of(time), loggers.CreateLogger(LogCategories.SiloLease));
         (_holder, _responseTimeout) = (new(self.SiloAddress, options.Value.ActivationLease), messaging.Value.ResponseTimeout);
         (_isOn, _origin, _validUntil) = (options.Value.ActivationLease > TimeSpan.Zero, _clock.GetTimestamp(), _holder.ValidUntil.Ticks);
+        _former = former;
         _wakeup = new(_clock);
         _losses = _meter.CreateCounter<long>(
             "orleans.replication.lease.lost", "{lease}", "How often this silo has lost its activation lease.");
@@ -66,7 +68,8 @@ internal sealed partial class SiloLease : ILifecycleParticipant<ISiloLifecycle>,
     public event Action? Answered;
 
     /// <summary>True while the activations under the current lease may work.</summary>
-    public bool IsValid => Volatile.Read(ref _validUntil) is var until && (until == long.MaxValue || Now.Ticks < until);
+    public bool IsValid =>
+        Volatile.Read(ref _validUntil) is var until && (until == long.MaxValue || Now.Ticks < until) && !_former.IsFolderUnlocked;
 
     /// <summary>The number of the current lease.</summary>
     public long Number
@@ -219,6 +222,10 @@ internal sealed partial class SiloLease : ILifecycleParticipant<ISiloLifecycle>,
 
     private async Task<TimeSpan> AskAsync(CancellationToken cancellationToken)
     {
+        // Only until the first answer, so that a release that keeps failing delays no renewal.
+        if (_isOn && !_isOffered)
+            await _former.TryEndAsync(cancellationToken).ConfigureAwait(false);
+
         LeaseRequest request;
         var askedAt = Now;
         lock (_lock)

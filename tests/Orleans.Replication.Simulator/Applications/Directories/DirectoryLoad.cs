@@ -50,6 +50,9 @@ internal static class DirectoryLoad
         var cluster = await StartAsync(sim, ForAllGrains(sim) with { Silos = 1 });
         var silo = cluster.Silos[0];
         var lost = await FillAsync(silo, 20);
+
+        // After a reboot, the silo cannot end its former lease.
+        silo.Machine.LosePower();
         await cluster.StartAsync();
         var status = await silo.CallAsync(
             services => Task.FromResult(services.GetRequiredService<ISiloStatusOracle>().GetApproximateSiloStatus(lost)));
