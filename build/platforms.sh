@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs the product on stand-ins for other platforms (docs/reference/platforms.md). Needs root on Debian or Ubuntu, x64.
 #   build/platforms.sh [--no-build] [PART...]
-#     windows      under Wine: the demonstration, the tests of held files, and a drill of two such silos with a Linux silo
+#     windows      under Wine: the demonstration, the tests of held files, locks and restarts, and a drill of two such silos with a Linux silo
 #     arm64        under QEMU: a silo that keeps its state over a kill and a restart
 #     kubernetes   the manifest and rollout.sh on a real API server with its controllers
 #     backups      scheduled backups and a restore with SeaweedFS (S3) and Azurite; migrations with Azurite
@@ -46,6 +46,12 @@ check_windows() {
   local wine=(sh -c 'wineserver --persistent && "$@"' sh)
   check "demonstration under Wine" "${wine[@]}" wine dotnet "$(program samples/Bank)"
   check "held files under Wine" "${wine[@]}" wine dotnet "$(program tests/Orleans.Replication.Raft.Tests)" -noColor -class '*.HeldFileTests'
+  check "locks under Wine" "${wine[@]}" wine dotnet "$(program tests/Orleans.Replication.Raft.Tests)" -noColor \
+    -class '*.LockIdentityTests' -trait- System=Linux
+
+  # Wine's services must start first. Otherwise they inherit the pipes of a silo, and its test waits for them.
+  check "restarts under Wine" "${wine[@]}" sh -c 'wine wineboot > /dev/null 2>&1 && "$@"' sh \
+    env NEMESIS_LAUNCHER=wine dotnet "$(program tests/Orleans.Replication.Nemesis)" -noColor -class '*.FormerProcessTests'
   check "drill under Wine" "${wine[@]}" build/platforms/drill.sh windows "$silo" "$tool"
 }
 

@@ -16,8 +16,9 @@ using Orleans.Replication.Nemesis.Silo.Providers;
 using Orleans.Replication.Nemesis.Silo.Storage;
 
 // One silo with one job, which it begins when it serves and reports on, a line of JSON for each event, on its standard output:
-//   --job lock|election|activations|ordinary|calls|providers|members|mesh|storage --name NAME --silo-port N --gateway-port N --lease SECONDS, Orleans:Replication:… for the replica,
+//   --job lock|election|activations|ordinary|first-call|calls|providers|members|mesh|storage --name NAME --silo-port N --gateway-port N --lease SECONDS, Orleans:Replication:… for the replica,
 //   --transport libp2p for Orleans' connections over libp2p, --missed-probes N before a silo is suspected,
+//   --seed ADDRESS for a silo without a replica, --grain N for the job first-call,
 //   --pause-ms N for the job mesh, and --http N --storage GROUP --address IP --grains true --leased true --money true for the job storage.
 var builder = Host.CreateEmptyApplicationBuilder(null);
 builder.Configuration.AddCommandLine(args);
@@ -26,6 +27,10 @@ builder.Logging.SetMinimumLevel(LogLevel.Warning).AddFilter("Orleans.Replication
 builder.Services.Configure<ConsoleLoggerOptions>(console => console.LogToStandardErrorThreshold = LogLevel.Trace);
 builder.UseOrleans(silo =>
 {
+    if (settings["seed"] is { } seed)
+        UseWithoutReplica(silo, seed);
+    else
+        silo.AddRaftReplication();
     Configure(silo);
     if (settings["job"] == "ordinary")
         silo.UseRaftGrainDirectoryAsDefault();
@@ -41,7 +46,7 @@ if (settings["job"] == "members")
     builder.Services.Configure<ClusterMembershipOptions>(membership => membership.ProbeTimeout = MemberWatch.ProbeTimeout);
 if (settings["missed-probes"] is not null)
     builder.Services.Configure<ClusterMembershipOptions>(membership => membership.NumMissedProbesLimit = Number("missed-probes"));
-if (settings["job"] is "activations" or "ordinary" or "providers")
+if (settings["job"] is "activations" or "ordinary" or "first-call" or "providers")
     builder.Services.Configure<RaftReplicationOptions>(replication => replication.ActivationLease = Lease());
 
 // After the silo: it serves when the job begins, and until the job has ended.
@@ -53,6 +58,7 @@ builder.Services.AddSingleton<IHostedService>(services => settings["job"] switch
     "election" => new Holder(name, new ElectionOffice(services.GetRequiredService<IGrainFactory>(), name, Lease()), Grains(services)),
     "activations" => ActivatorUtilities.CreateInstance<UniqueCalls>(services),
     "ordinary" => ActivatorUtilities.CreateInstance<OrdinaryCalls>(services),
+    "first-call" => ActivatorUtilities.CreateInstance<FirstCall>(services, Number("grain")),
     "calls" => ActivatorUtilities.CreateInstance<LocalCalls>(services, name),
     "members" => ActivatorUtilities.CreateInstance<MemberWatch>(services, name),
     "mesh" => ActivatorUtilities.CreateInstance<MeshCalls>(
@@ -68,12 +74,19 @@ void Configure(ISiloBuilder silo) => silo
     .Configure<ClusterOptions>(cluster => (cluster.ClusterId, cluster.ServiceId) = ("nemesis", "nemesis"))
     .ConfigureEndpoints(IPAddress.Parse(settings["address"] ?? "127.0.0.1"), Number("silo-port"), Number("gateway-port"))
     .UseRaftClustering()
-    .AddRaftReplication()
     .AddRaftGrainStorageAsDefault(storage => storage.Group = settings["storage"] ?? storage.Group)
     .AddRaftGrainDirectory(ProviderCalls.Directory)
     .AddRaftLogConsistencyProviderAsDefault()
     .UseRaftReminderService()
     .Configure<ReminderOptions>(reminders => reminders.MinimumReminderPeriod = ProviderCalls.ReminderPeriod);
+
+void UseWithoutReplica(ISiloBuilder silo, string seed) => silo
+    .Configure<RaftReplicationOptions>(replication => replication.DataDirectory = settings["Orleans:Replication:DataDirectory"]!)
+    .UseRemoteRaftReplication(access =>
+    {
+        access.Seeds = [seed];
+        access.AccessToken = settings["Orleans:Replication:AccessToken"];
+    });
 
 int Number(string setting) => int.Parse(settings[setting]!, CultureInfo.InvariantCulture);
 

@@ -33,6 +33,10 @@ internal static class NemesisSettings
     /// <summary>The commit whose silos run beside those of this build: <c>NEMESIS_EARLIER</c>; null for the last release.</summary>
     public static string? EarlierCommit { get; } = Environment.GetEnvironmentVariable("NEMESIS_EARLIER") is { Length: > 0 } commit ? commit : null;
 
+    /// <summary>The program that runs the silos of the drill of restarts, such as Wine: <c>NEMESIS_LAUNCHER</c>; empty for none.</summary>
+    public static string[] Launcher { get; } =
+        Environment.GetEnvironmentVariable("NEMESIS_LAUNCHER") is { Length: > 0 } program ? [program] : [];
+
     /// <summary>How many clients write at once.</summary>
     public const int Writers = 64;
 

@@ -12,6 +12,9 @@ internal sealed class WorkingSilo(string name, string[] arguments, string logFil
 
     public string Name => name;
 
+    /// <summary>The command that comes before <c>dotnet</c>, such as <c>env</c> with a variable.</summary>
+    public string[] Launcher { get; init; } = [];
+
     public bool IsRunning => _process is { HasExited: false };
 
     private ChildProcess Running => _process ?? throw new InvalidOperationException($"{name} was not started.");
@@ -23,9 +26,9 @@ internal sealed class WorkingSilo(string name, string[] arguments, string logFil
             await _process.DisposeAsync();
 
         // The program "ip" becomes the silo and keeps its process id, so signals reach the silo.
-        _process = networkNamespace is null
-            ? ChildProcess.Start("dotnet", arguments, logFile, onOutput: Report)
-            : ChildProcess.Start("ip", ["netns", "exec", networkNamespace, "dotnet", .. arguments], logFile, onOutput: Report);
+        string[] launcher = networkNamespace is null ? Launcher : ["ip", "netns", "exec", networkNamespace, .. Launcher];
+        string[] command = [.. launcher, "dotnet", .. arguments];
+        _process = ChildProcess.Start(command[0], command[1..], logFile, onOutput: Report);
     }
 
     public void Kill() => Running.Kill();
