@@ -128,6 +128,12 @@ internal static class Breaks
             nameof(False), World: "DirectoryLoad.The_cleanup_continues_after_an_outage"),
         new("a migrating grain always keeps its state", typeof(Data.MigratingCopies), nameof(Data.MigratingCopies.Distrust),
             nameof(Nothing), World: "CarriedStates.A_state_that_was_carried_past_another_activation_is_dropped"),
+        new("a lease is ended from a copied folder while its holder runs", typeof(Providers.GrainDirectories.HolderNote),
+            nameof(Providers.GrainDirectories.HolderNote.IsSupersededBy), nameof(True),
+            World: "FormerLeases.Calls_stay_linearizable_when_a_silo_starts_on_a_copy_of_a_running_one")
+        {
+            Rule = Applications.OrdinaryHistory.Linearizable,
+        },
         new("an earlier incarnation stays active", typeof(RaftMembershipTable), "IsEarlierIncarnation", nameof(False),
             World: "Restarts.Silos_start_at_new_addresses_without_waiting_for_the_old_ones"),
     ];

@@ -47,7 +47,8 @@ internal sealed class DiskCopies(ApplicationWorld world, PointStore store)
         await world.Deployment.StartAsync();
     }
 
-    private static void Copy(string from, string to)
+    /// <summary>Copies a data folder, also that of a running silo.</summary>
+    public static void Copy(string from, string to)
     {
         Directory.CreateDirectory(to);
         foreach (var file in Directory.GetFiles(from).Where(file => Path.GetFileName(file) is not ("lock" or "LOCK")))
