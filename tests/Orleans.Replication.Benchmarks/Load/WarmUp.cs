@@ -12,10 +12,12 @@ internal static class WarmUp
     private static readonly TimeSpan Step = TimeSpan.FromSeconds(2);
 
     /// <param name="quietSteps">The steps in a row in which hardly any method may be compiled.</param>
+    /// <param name="limit">Replaces the time of <see cref="MaxSteps"/>.</param>
     public static async Task WarmUpAsync(
-        this ILoadedSystem system, int callers, CancellationToken cancellationToken, int quietSteps = 1)
+        this ILoadedSystem system, int callers, CancellationToken cancellationToken, int quietSteps = 1, TimeSpan? limit = null)
     {
-        for (var (step, quiet) = (0, 0); step < MaxSteps && quiet < quietSteps; step++)
+        var maxSteps = limit / Step ?? MaxSteps;
+        for (var (step, quiet) = (0, 0); step < maxSteps && quiet < quietSteps; step++)
         {
             var round = await system.RunAsync(callers, Step, cancellationToken);
             quiet = step > 0 && round.CompiledMethods <= FewMethods ? quiet + 1 : 0;

@@ -61,6 +61,9 @@ internal sealed record BenchSilo(string Folder, int SiloPort, int GatewayPort, S
     /// <summary>The name of a further grain storage of Raft and Redis, with Orleans' binary serializer.</summary>
     public const string BinaryStorage = "binary";
 
+    /// <summary>The name of a grain directory in Redis, on the silos that keep their states there.</summary>
+    public const string RedisDirectory = "redis";
+
     /// <summary>The number of shards that the silos have besides the group <c>default</c>.</summary>
     public int Shards { get; init; }
 
@@ -143,6 +146,7 @@ internal sealed record BenchSilo(string Folder, int SiloPort, int GatewayPort, S
             case SiloStore.Redis:
                 var redis = ConfigurationOptions.Parse(Servers[0]);
                 silo.UseRedisClustering(options => options.ConfigurationOptions = redis);
+                silo.AddRedisGrainDirectory(RedisDirectory, options => options.ConfigurationOptions = redis);
                 var connection = new Lazy<IConnectionMultiplexer>(() => ConnectionMultiplexer.Connect(redis));
                 silo.Services.AddSingleton(_ => connection.Value);
                 silo.AddRedisGrainStorageAsDefault(options =>

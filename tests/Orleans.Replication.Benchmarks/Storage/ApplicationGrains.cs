@@ -1,3 +1,4 @@
+using Orleans.GrainDirectory;
 using Orleans.Replication.Benchmarks.Silos;
 
 namespace Orleans.Replication.Benchmarks.Storage;
@@ -27,6 +28,20 @@ public interface IOrderGrain : IGrainWithIntegerKey
 
 /// <summary>The same order, with Orleans' binary serializer.</summary>
 public interface IBinaryOrderGrain : IGrainWithIntegerKey
+{
+    /// <inheritdoc cref="IOrderGrain.Edit"/>
+    Task Edit(int lines, bool thenDeactivate);
+}
+
+/// <summary>Like <see cref="IOrderGrain"/>, but with a grain directory in Redis.</summary>
+public interface IRedisOrderGrain : IGrainWithIntegerKey
+{
+    /// <inheritdoc cref="IOrderGrain.Edit"/>
+    Task Edit(int lines, bool thenDeactivate);
+}
+
+/// <summary>Like <see cref="IBinaryOrderGrain"/>, but with a grain directory in Redis.</summary>
+public interface IRedisBinaryOrderGrain : IGrainWithIntegerKey
 {
     /// <inheritdoc cref="IOrderGrain.Edit"/>
     Task Edit(int lines, bool thenDeactivate);
@@ -112,3 +127,12 @@ public sealed class OrderGrain([PersistentState("order")] IPersistentState<Order
 /// <inheritdoc cref="IBinaryOrderGrain"/>
 public sealed class BinaryOrderGrain([PersistentState("order", BenchSilo.BinaryStorage)] IPersistentState<Order> state)
     : EditingGrain(state), IBinaryOrderGrain;
+
+/// <inheritdoc cref="IRedisOrderGrain"/>
+[GrainDirectory(BenchSilo.RedisDirectory)]
+public sealed class RedisOrderGrain([PersistentState("order")] IPersistentState<Order> state) : EditingGrain(state), IRedisOrderGrain;
+
+/// <inheritdoc cref="IRedisBinaryOrderGrain"/>
+[GrainDirectory(BenchSilo.RedisDirectory)]
+public sealed class RedisBinaryOrderGrain([PersistentState("order", BenchSilo.BinaryStorage)] IPersistentState<Order> state)
+    : EditingGrain(state), IRedisBinaryOrderGrain;

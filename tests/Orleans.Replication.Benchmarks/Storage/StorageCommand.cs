@@ -29,6 +29,8 @@ internal sealed class StorageCommand : Command
 
     private readonly Option<bool> _hotGrain = new("--hot-grain") { Description = "All callers change one grain." };
     private readonly Option<bool> _directory = new("--directory") { Description = "Compares the grain directories." };
+    private readonly Option<bool> _ordinary = new("--ordinary") { Description = "New and active grains with the Raft directory." };
+    private readonly Option<double?> _warmUp = new("--warm-up-seconds") { Description = "The longest warm-up of a measurement." };
     private readonly Option<int> _shards = new("--shards") { Description = "Compares a set of this many shards with one group on the same silos, instead of other systems." };
     private readonly Option<FileInfo?> _kommander = new("--kommander") { Description = "Compares Raft groups without Orleans with those of Kommander. The value is the program of the folder Kommander." };
     private readonly Option<string[]> _parts = new("--parts")
@@ -55,7 +57,7 @@ internal sealed class StorageCommand : Command
     {
         Option[] options = [_quick, _callers, _rounds, _seconds, _settings, _against, _shards, _kommander, _parts, _json, _picture, _work];
         _parts.AcceptOnlyFromAmong([.. StorageSystems.Parts, "none"]);
-        foreach (var option in options.Append(_states).Append(_hotGrain).Append(_directory).Concat(_delays.Values))
+        foreach (var option in options.Append(_states).Append(_hotGrain).Append(_directory).Concat([_ordinary, _warmUp]).Concat(_delays.Values))
             Options.Add(option);
         Validators.Add(result =>
         {
@@ -75,6 +77,8 @@ internal sealed class StorageCommand : Command
         await using var systems = new StorageSystems(work.FullName, new LoadSettings(), plan.Delays, Console.Error);
         var comparisons = arguments.GetRequiredValue(_settings) is { Length: > 0 } settings ? await systems.CompareSettingsAsync(settings, cancellationToken)
             : arguments.GetValue(_directory) ? await systems.CompareDirectoriesAsync(cancellationToken)
+            : arguments.GetValue(_ordinary)
+                ? await systems.CompareOrdinaryGrainsAsync(arguments.GetValue(_against)?.FullName, cancellationToken)
             : arguments.GetValue(_hotGrain)
                 ? await systems.CompareHotGrainAsync(arguments.GetValue(_against)?.FullName, isWanted, cancellationToken)
             : arguments.GetValue(_states) is > 0 and var states
@@ -105,6 +109,7 @@ internal sealed class StorageCommand : Command
             Callers = arguments.GetRequiredValue(_callers),
             Rounds = arguments.GetValue(_rounds) ?? rounds,
             RoundTime = TimeSpan.FromSeconds(arguments.GetValue(_seconds) ?? seconds),
+            MaxWarmUp = arguments.GetValue(_warmUp) is { } warmUp ? TimeSpan.FromSeconds(warmUp) : null,
             Delays = new(_delays.Select(delay => (delay.Key, Ms: arguments.GetValue(delay.Value))).Where(delay => delay.Ms > 0).ToDictionary()),
         };
     }

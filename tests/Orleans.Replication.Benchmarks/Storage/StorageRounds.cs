@@ -14,6 +14,9 @@ internal sealed record StoragePlan
     /// <summary>The measured time of a round.</summary>
     public required TimeSpan RoundTime { get; init; }
 
+    /// <summary>The longest warm-up of a system for one operation; null for the default.</summary>
+    public TimeSpan? MaxWarmUp { get; init; }
+
     /// <summary>The delays during the rounds.</summary>
     public required Delays Delays { get; init; }
 }
@@ -78,7 +81,7 @@ internal sealed class StorageRounds(StoragePlan plan, IReadOnlyList<StorageCompa
         {
             await progress.WriteLineAsync($"Filling and warming up {system.Name} …");
             await system.FillAsync(cancellationToken);
-            await system.WarmUpAsync(Math.Min(64, comparison.MaxCallers), cancellationToken, comparison.QuietSteps);
+            await system.WarmUpAsync(Math.Min(64, comparison.MaxCallers), cancellationToken, comparison.QuietSteps, plan.MaxWarmUp);
             if (comparison.Writes)
                 await plan.Delays.CheckAsync(system, progress, cancellationToken);
         }

@@ -152,6 +152,35 @@ internal sealed class StorageSystems(string folder, LoadSettings load, Delays de
         return [Compare(Write, writes), Compare("call without a write", reads) with { Writes = false }, newGrains];
     }
 
+    /// <summary>The <see cref="OrdinaryGrainCalls"/>, beside Redis. Orleans' own links are delayed too.</summary>
+    /// <param name="program">This program, built from another commit; null for none.</param>
+    /// <param name="stop">Ends the wait.</param>
+    public async Task<IReadOnlyList<StorageComparison>> CompareOrdinaryGrainsAsync(string? program, CancellationToken stop)
+    {
+        List<(string Name, SiloCluster Silos)> builds = [("this build", await StartBuildAsync("this build", null))];
+        if (program is not null)
+            builds.Add(("other build", await StartBuildAsync("other build", program)));
+        SiloCluster? rival = null;
+        if (await FindAsync("Redis", "redis-server", "redis-server") is { } redis)
+        {
+            var server = (await StartRedisServersAsync(redis, replicas: 0, stop))[0];
+            var plan = BenchSilo.Plan(Path.Combine(folder, "redis-silos"), 3, SiloStore.Redis, server.ConnectionString);
+            rival = await StartDelayedAsync(plan, [server.ProcessId]);
+        }
+
+        return [.. new OrdinaryGrainCalls(builds, rival, load).Compare()];
+
+        Task<SiloCluster> StartBuildAsync(string name, string? build) => StartDelayedAsync(
+            [.. BenchSilo.Plan(Path.Combine(folder, name), 3).Select(silo => silo with { Program = build, HasRaftDirectory = true })], []);
+
+        Task<SiloCluster> StartDelayedAsync(IReadOnlyList<BenchSilo> plan, int[] database)
+        {
+            foreach (var silo in plan)
+                delays.SlowLinksTo(silo.SiloPort);
+            return StartSilosAsync(plan, Defaults, () => database, stop);
+        }
+    }
+
     /// <summary>This build beside another one.</summary>
     /// <param name="program">This program, built from another commit.</param>
     /// <param name="isWanted">Selects the parts of <see cref="Parts"/>.</param>
