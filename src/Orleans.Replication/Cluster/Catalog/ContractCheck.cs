@@ -46,7 +46,7 @@ internal sealed partial class ContractCheck(
 
     /// <inheritdoc/>
     /// <remarks>A leader has all noted contracts, so it needs no request. It cannot ask whether a state has records.</remarks>
-    public string? Refusal => _mayServe || (_mayLead ??= new(FindRefused(Judge(ContractTable.ReadLocal(Replica))).Count == 0)).Item1
+    public string? Refusal => _mayServe || MayLead()
         ? null
         : "The leader is starting with a build that may misread stored states. Retry in a moment.";
 
@@ -80,7 +80,8 @@ internal sealed partial class ContractCheck(
     public async Task RefuseAsync(CancellationToken cancellationToken)
     {
         _mayServe = _mayServe || HasServed();
-        for (var (pause, hasLogged) = (Pauses.First, false); !_mayServe; pause = Pauses.After(pause))
+        var hasLogged = false;
+        for (var pause = Pauses.First; !_mayServe; pause = Pauses.After(pause))
         {
             try
             {
@@ -110,6 +111,13 @@ internal sealed partial class ContractCheck(
         await TryNoteAsync(cancellationToken).ConfigureAwait(false);
         AddToFolder();
         _mayServe = true;
+    }
+
+    private bool MayLead()
+    {
+        if (_mayLead is null && ContractTable.ReadLocal(Replica) is { Version: > 0 } noted)
+            _mayLead = new(FindRefused(Judge(noted)).Count == 0);
+        return _mayLead?.Item1 ?? true;
     }
 
     private bool HasServed()

@@ -114,6 +114,9 @@ internal sealed class ContractTable() : ProviderTable<ContractTable.Change[]>(Ta
         List<(ReadOnlyMemory<byte>, long, ReadOnlyMemory<byte>)> rows = [];
         try
         {
+            // The first releases cannot scan.
+            if (await group.FindAsync(TableName, HeaderKey, cancellationToken).ConfigureAwait(false) is null)
+                return NotedContracts.Empty;
             await foreach (var page in group.ScanAsync(new(TableName), cancellationToken).ConfigureAwait(false))
                 rows.AddRange(page.Records.Select(record => (record.Key, record.Version, record.Value)));
         }
