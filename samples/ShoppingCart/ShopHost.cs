@@ -21,13 +21,16 @@ internal static class ShopHost
             .AddFilter("Orleans.Streams", LogLevel.None)
             .AddFilter("Orleans.Providers", LogLevel.None);
 
-        // Orders are journals: their log is in the default grain storage, whichever that is.
-        builder.UseOrleans(silo =>
-        {
-            silo.AddLogStorageBasedLogConsistencyProviderAsDefault();
-            if (builder.Configuration.GetValue<TimeSpan?>("Shop:ViewedFor") is { } viewedFor)
-                ShopRules.AddTo(silo, viewedFor);
-        });
+        builder.UseOrleans(AddProviders);
         return builder.Build();
+    }
+
+    /// <summary>Adds what the settings cannot. The silo shares this with the test of its state contracts.</summary>
+    public static void AddProviders(ISiloBuilder silo)
+    {
+        // Orders are journals: their log is in the default grain storage, whichever that is.
+        silo.AddLogStorageBasedLogConsistencyProviderAsDefault();
+        if (silo.Configuration.GetValue<TimeSpan?>("Shop:ViewedFor") is { } viewedFor)
+            ShopRules.AddTo(silo, viewedFor);
     }
 }

@@ -21,12 +21,11 @@ internal static class SiloProgram
             silo.AddRaftReplication(replication =>
             {
                 replication.DataDirectory = settings.DataDirectory;
-                replication.StrictGrains = true;
                 replication.ListenAddresses.Add(settings.Listen);
                 foreach (var peer in settings.Peers)
                     replication.Peers.Add(peer);
             });
-            silo.UseRaftClustering(clustering => clustering.ServeGateways = true); // Clients find the gateways by asking a silo.
+            AddProviders(silo);
         });
 
         using var host = builder.Build();
@@ -34,6 +33,11 @@ internal static class SiloProgram
         await host.StartAsync(cancellationToken);
         await Task.WhenAny(parentIsGone, host.WaitForShutdownAsync(cancellationToken));
     }
+
+    /// <summary>Adds what the silo shares with the test of its state contracts.</summary>
+    public static void AddProviders(ISiloBuilder silo) => silo
+        .AddRaftReplication(replication => replication.StrictGrains = true)
+        .UseRaftClustering(clustering => clustering.ServeGateways = true); // Clients find the gateways by asking a silo.
 
     // The demonstration holds the other end of standard input. However it ends, the pipe ends with it.
     private static void WaitForParent()

@@ -64,6 +64,11 @@ internal static class SiloHost
         await app.WaitForShutdownAsync(cancellationToken);
     }
 
+    /// <summary>Adds what the silo shares with the test of its state contracts.</summary>
+    public static void AddProviders(ISiloBuilder silo) => silo
+        .AddRaftReplication(replication => replication.StrictGrains = true)
+        .UseRaftClustering();
+
     /// <summary>The checks with a tag. The body of the answer has the status, and the reason of each check that fails.</summary>
     private static HealthCheckOptions Checks(string tag) => new()
     {
@@ -79,14 +84,13 @@ internal static class SiloHost
         silo.AddRaftReplication(replication =>
         {
             replication.DataDirectory = settings.DataDirectory;
-            replication.StrictGrains = true;
             replication.ListenAddresses.Add(settings.Listen);
             foreach (var peer in settings.Peers)
                 replication.Peers.Add(peer);
             foreach (var member in settings.Join)
                 replication.JoinAddresses.Add(member);
         });
-        silo.UseRaftClustering();
+        AddProviders(silo);
 
         // A silo that starts is not active before all active silos answer it, and after a crash the table still names some that are gone: the shorter
         // the probes, the sooner they are declared dead, and the sooner a silo serves again.

@@ -1,0 +1,56 @@
+using Microsoft.Extensions.DependencyInjection;
+using Orleans.Configuration;
+using Orleans.Replication.Testing;
+
+namespace Orleans.Replication.Samples.Tests;
+
+/// <summary>Each sample that declares a state reads the records of its earlier builds.</summary>
+public sealed class StateContractTests
+{
+    private const string EnvironmentName = "DOTNET_ENVIRONMENT";
+
+    [Fact]
+    public void The_states_of_Bank_stay_readable() => Verify("Bank", Bank.Silo.SiloProgram.AddProviders);
+
+    [Fact]
+    public void The_states_of_KeyValue_stay_readable() => Verify("KeyValue", KeyValue.Hosting.SiloHost.AddProviders);
+
+    [Fact]
+    public void The_states_of_Permissions_stay_readable() => Verify("Permissions", WithoutProviders);
+
+    [Fact]
+    public void The_states_of_the_shop_in_containers_stay_readable() => Verify("Containers/Shop", WithoutProviders);
+
+    [Fact]
+    public void The_states_of_ShoppingCart_stay_readable()
+    {
+        // Its storage is in appsettings.Raft.json. The tests of one class do not run at the same time.
+        var former = Environment.GetEnvironmentVariable(EnvironmentName);
+        Environment.SetEnvironmentVariable(EnvironmentName, "Raft");
+        try
+        {
+            Verify("ShoppingCart", ShoppingCart.ShopHost.AddProviders);
+        }
+        finally
+        {
+            Environment.SetEnvironmentVariable(EnvironmentName, former);
+        }
+    }
+
+    /// <summary>A replicated state needs no provider, and always has the binary serializer.</summary>
+    private static void WithoutProviders(ISiloBuilder silo) => silo.AddRaftReplication();
+
+    /// <param name="sample">The folder of the project, which has the name of its assembly.</param>
+    private static void Verify(string sample, Action<ISiloBuilder> addProviders)
+    {
+        var assembly = Path.GetFileName(sample);
+        StateContracts.Verify(Configure, $"../../samples/{sample}/StateContracts.txt");
+
+        void Configure(ISiloBuilder silo)
+        {
+            addProviders(silo);
+            silo.Services.PostConfigure<GrainTypeOptions>(types =>
+                types.Classes.RemoveWhere(type => type.Assembly.GetName().Name != assembly));
+        }
+    }
+}
