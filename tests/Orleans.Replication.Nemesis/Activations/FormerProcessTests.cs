@@ -14,6 +14,8 @@ public sealed class FormerProcessTests : IAsyncDisposable
 {
     private const string Note = "lease-holder";
 
+    private static readonly string[] ContainerOptions = ["--pid", "--mount", "--uts", "--fork", "--kill-child", "--mount-proc"];
+
     private readonly TestFolder _folder = new();
     private readonly List<WorkingSilo> _silos = [];
 
@@ -47,7 +49,7 @@ public sealed class FormerProcessTests : IAsyncDisposable
     public async Task The_first_call_succeeds_after_the_restart_of_a_container()
     {
         Assert.SkipUnless(NemesisSettings.Launcher is [], "The container has Linux.");
-        NetworkNamespaces.RunOrSkip("unshare", "--pid", "--mount", "--uts", "--fork", "--mount-proc", "true");
+        NetworkNamespaces.RunOrSkip("unshare", [.. ContainerOptions, "true"]);
         Directory.CreateDirectory(Data);
         var former = await StartInContainerAsync("first");
         former.Process.Kill();
@@ -100,6 +102,8 @@ public sealed class FormerProcessTests : IAsyncDisposable
     [Fact]
     public async Task A_silo_gets_its_lease_although_its_note_finds_no_space()
     {
+        Assert.SkipUnless(NemesisSettings.Launcher is [], "Only Linux has the device.");
+
         // Each write to this device fails as on a full disk.
         Directory.CreateDirectory(Data);
         File.CreateSymbolicLink(Path.Combine(Data, Note), "/dev/full");
@@ -123,9 +127,7 @@ public sealed class FormerProcessTests : IAsyncDisposable
     {
         var volume = Directory.CreateDirectory(_folder.Sub(name)).FullName;
         const string Script = """hostname "$0" && mount --bind "$1" "$2" && shift 2 && exec "$@" """;
-        return StartAsync(
-            volume,
-            ["unshare", "--pid", "--mount", "--uts", "--fork", "--kill-child", "--mount-proc", "sh", "-c", Script, name, Data, volume]);
+        return StartAsync(volume, ["unshare", .. ContainerOptions, "sh", "-c", Script, name, Data, volume]);
     }
 
     /// <summary>Starts a silo, and waits for its report. With a replica, it is the only member of its group.</summary>
@@ -149,7 +151,8 @@ public sealed class FormerProcessTests : IAsyncDisposable
             .. arguments ?? [],
         ];
         var reported = new TaskCompletionSource<FirstCallReport>();
-        var silo = new WorkingSilo(name, all, _folder.Sub($"{name}.log"), line => reported.SetResult(Report.Read<FirstCallReport>(line)!))
+        var log = _folder.Sub($"{name}.log");
+        var silo = new WorkingSilo(name, all, log, line => reported.SetResult(Report.Read<FirstCallReport>(line)!))
         {
             Launcher = launcher ?? NemesisSettings.Launcher,
         };
