@@ -22,6 +22,21 @@ internal static class Edits
         }
     }
 
+    internal static class DoubleToDecimal
+    {
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public double Price { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(0)] public decimal Price { get; set; }
+        }
+    }
+
     internal static class RemovedMember
     {
         [GenerateSerializer]

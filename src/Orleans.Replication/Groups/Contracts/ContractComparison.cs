@@ -188,6 +188,8 @@ internal sealed partial class ContractComparison
             return false;
         if (FrameworkTypes.Rounds(stored.Name, read.Name))
             Note(path, $"was stored as {stored}. As {read}, a large number is rounded.");
+        if (FrameworkTypes.LimitsRange(stored.Name, read.Name))
+            Note(path, $"was stored as {stored}. As {read}, a record with NaN, infinity or a number beyond ±7.9e28 cannot be read.");
         return true;
     }
 

@@ -34,7 +34,7 @@ internal static class FrameworkTypes
         [typeof(object)] = Object,
     };
 
-    // Each type holds the values of those before it.
+    // Each type holds the values of those before it. LimitsRange has the exception.
     private static readonly string[] Signed = ["sbyte", "short", "int", "long"];
     private static readonly string[] Unsigned = ["byte", "ushort", "uint", "ulong"];
     private static readonly string[] Fractions = ["float", "double", "decimal"];
@@ -109,6 +109,9 @@ internal static class FrameworkTypes
     /// <summary>True if JSON reads each integer of a type as a fraction, but rounds large ones.</summary>
     public static bool Rounds(string stored, string now) =>
         (stored, now) is ("int" or "uint" or "long" or "ulong", "float") or ("long" or "ulong", "double");
+
+    /// <summary>True if a type reads the usual fractions of another one, but has a smaller range.</summary>
+    public static bool LimitsRange(string stored, string now) => (stored, now) is ("float" or "double", "decimal");
 
     /// <summary>True if a member can hold the collection whose class a record names.</summary>
     public static bool Holds(string stored, string now)
