@@ -1,5 +1,8 @@
 using System.Globalization;
 using System.Net;
+#if VERSION_3
+using Microsoft.Extensions.DependencyInjection;
+#endif
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using Orleans.Configuration;
@@ -13,10 +16,15 @@ builder.UseOrleans(silo => silo
     .Configure<ClusterOptions>(cluster => (cluster.ClusterId, cluster.ServiceId) = ("upgrades", "upgrades"))
     .ConfigureEndpoints(IPAddress.Loopback, int.Parse(args[1], CultureInfo.InvariantCulture), int.Parse(args[2], CultureInfo.InvariantCulture))
     .UseRaftClustering()
+    .AddRaftGrainStorageAsDefault()
+#if VERSION_3
+    .AddStartupTask((services, _) => services.GetRequiredService<IGrainFactory>().GetGrain<IPlayerGrain>("newcomer").Win(0))
+#endif
     .AddRaftReplication(options =>
     {
         options.DataDirectory = args[0];
         options.StrictGrains = true;
+        options.RefuseBreakingChanges = true;
         foreach (var peer in args[3].Split(','))
             options.Peers.Add(peer);
     }));

@@ -34,10 +34,12 @@ internal sealed class Questions(IServiceProvider services)
         "read" => Describe(await _grains.GetGrain<ICounterGrain>(key).Read()),
         "charge-by-class" => await Wallet.OpenAndChargeAsync(WalletOf(key), use: sequence, byMethod: false),
         "charge-by-method" => await Wallet.OpenAndChargeAsync(WalletOf(key), use: sequence, byMethod: true),
+        "win" => await WinAsync(key, int.Parse(sequence, CultureInfo.InvariantCulture)),
+        "player" => await _grains.GetGrain<IPlayerGrain>(key).Read(),
         "history" => await OrderStep.WriteOrReadAsync(services.GetRequiredService<IReplicationGroup>()),
         "lead" => await LeadAsync(),
         "status" => Describe(_group.GetStatus()),
-        "dump" => await DumpAsync(),
+        "dump" => await DumpAsync(key.Length > 0 ? key : "states"),
 #if VERSION_2
         "note" => Text(await _grains.GetGrain<ICounterGrain>(key).Note("noted")),
 #endif
@@ -47,6 +49,12 @@ internal sealed class Questions(IServiceProvider services)
     private IReplicatedState<Wallet> WalletOf(string key) =>
         services.GetRequiredService<IReplicationGroup>().GetState(
             new StateReference<Wallet>(GrainId.Create("wallet", key), "wallet"));
+
+    private async Task<string> WinAsync(string player, int game)
+    {
+        await _grains.GetGrain<IPlayerGrain>(player).Win(game);
+        return "done";
+    }
 
     /// <summary>Returns the term if this silo leads. Otherwise it asks for the leadership.</summary>
     private async Task<string> LeadAsync()
@@ -62,12 +70,12 @@ internal sealed class Questions(IServiceProvider services)
     private static string Describe(Counter counter) =>
         $"{Text(counter.Total)} {string.Join(',', counter.Steps.Select(step => $"{Text(step.Sequence)}:{Text(step.Index)}"))}";
 
-    /// <summary>A hash of all that this replica has in its states, versions included.</summary>
-    private async Task<string> DumpAsync()
+    /// <summary>A hash of all that this replica has in a table, versions included.</summary>
+    private async Task<string> DumpAsync(string table)
     {
         await _group.ReadBarrierAsync();
         using var all = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
-        using var states = _group.OpenSnapshot("states");
+        using var states = _group.OpenSnapshot(table);
         var count = 0;
         foreach (var (key, record) in states.Scan(default))
         {

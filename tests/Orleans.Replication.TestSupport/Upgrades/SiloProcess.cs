@@ -18,8 +18,9 @@ internal sealed class SiloProcess : IAsyncDisposable
 
     private SiloProcess(int release, IEnumerable<string> arguments)
     {
-        var program = Path.Combine(
-            AppContext.BaseDirectory.Replace("Orleans.Replication.Tests", Path.Combine("Orleans.Replication.Upgrades", $"V{release}"), StringComparison.Ordinal), "UpgradeSilo.dll");
+        var tests = Path.GetFullPath("../../..", AppContext.BaseDirectory);
+        var output = Path.GetRelativePath(tests, AppContext.BaseDirectory);
+        var program = Path.Combine(tests, "..", "Orleans.Replication.Upgrades", $"V{release}", output, "UpgradeSilo.dll");
         Release = release;
         _process = Process.Start(new ProcessStartInfo("dotnet", [program, .. arguments])
         {

@@ -3,7 +3,8 @@ using System.Collections.Concurrent;
 namespace Orleans.Replication.Tests.Upgrades;
 
 /// <summary>Clients that add to counters, on whichever silo runs, each call with a number of its own that is never used again.</summary>
-internal sealed class CounterLoad(UpgradeCluster cluster)
+/// <param name="verb">The question of each call: <c>add</c> for replicated counters, <c>win</c> for players in grain storage.</param>
+internal sealed class CounterLoad(UpgradeCluster cluster, string verb = "add")
 {
     private const int Clients = 3;
     private const int StepsPerKey = 100;
@@ -30,7 +31,7 @@ internal sealed class CounterLoad(UpgradeCluster cluster)
         for (var sequence = 0; !stopping.IsCancellationRequested; sequence++)
         {
             var key = $"counter-{client}-{sequence / StepsPerKey}";
-            var answer = await AskAsync(client + sequence, $"add {key} {sequence}", _ => true);
+            var answer = await AskAsync(client + sequence, $"{verb} {key} {sequence}", _ => true);
             _calls[(key, sequence)] = answer is null ? null : !answer.StartsWith('!') ? true : IsNothingWritten(answer) ? false : null;
             await timer.WaitForNextTickAsync(CancellationToken.None);
         }
