@@ -1,7 +1,10 @@
 using System.Reflection;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Options;
 using Orleans.Replication.BinaryClasses.Classes;
+using Orleans.Replication.Groups.Contracts;
 using Orleans.Serialization;
+using Orleans.Serialization.Configuration;
 
 namespace Orleans.Replication.BinaryClasses.Runs;
 
@@ -27,6 +30,10 @@ internal sealed class Build : IAsyncDisposable
     /// <summary>The classes that an abstract member may hold, apart from the edited ones.</summary>
     public Type[] CommonTypes => field ??= Array.FindAll(_classes.GetExportedTypes(), type =>
         type is { Namespace: "Classes", IsAbstract: false, IsGenericType: false } && !type.IsAssignableTo(Find("IEdited")));
+
+    /// <summary>The generated serializers, by the names of their classes.</summary>
+    private ILookup<string, Type> Codecs => field ??= _services.GetRequiredService<IOptions<TypeManifestOptions>>().Value
+        .Serializers.Where(codec => codec.Assembly == _classes).ToLookup(codec => codec.Name.Replace("Codec_", ""));
 
     /// <summary>Returns the former build and the next one.</summary>
     public static async Task<Build[]> CompileAsync(ClassPair[] pairs)
@@ -55,6 +62,18 @@ internal sealed class Build : IAsyncDisposable
             _ => holder.MakeGenericType(Find("IEdited[]")),
         };
         return (Store)Activator.CreateInstance(typeof(Store<>).MakeGenericType(root), _services)!;
+    }
+
+    /// <summary>Returns the state contract of a pair's value. It lacks the other pairs, which are subclasses of <c>IEdited</c> too.</summary>
+    public ContractSet Describe(ClassPair pair)
+    {
+        var manifest = new TypeManifestOptions();
+        manifest.Serializers.UnionWith(CommonTypes.Append(ClassOf(pair)).SelectMany(type => Codecs[type.Name]));
+        var set = new ContractSet();
+        var reader = new BinaryContractReader(set, new(manifest, []));
+        var address = new StateAddress("grain", "state", "states");
+        set.States[address] = new(address, reader.Format, reader.Naming, reader.Read(StoreOf(pair).Type));
+        return set;
     }
 
     public ValueTask DisposeAsync() => _services.DisposeAsync();

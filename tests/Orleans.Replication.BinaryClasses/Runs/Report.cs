@@ -22,6 +22,7 @@ internal static class Report
                 Console.WriteLine($"         pair {trial.Pair.Number}: {trial.Failures[0].Read}: {trial.Failures[0].Problem}");
         }
 
+        Console.WriteLine($"The contracts have a break in {trials.Sum(trial => trial.Breaks)} of {2 * trials.Length} directions.");
         var failed = trials.Count(trial => trial.Failures.Count > 0);
         if (failed > 0)
             Console.WriteLine("To see one pair, run with the same --seed and with --show NUMBER.");

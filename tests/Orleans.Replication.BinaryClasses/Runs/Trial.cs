@@ -24,12 +24,26 @@ internal sealed class Trial(ClassPair pair)
     /// <summary>The reads that were refused because the reader's type cannot hold a value.</summary>
     public int RightRefusals { get; private set; }
 
+    /// <summary>The number of directions in which the state contracts have a break.</summary>
+    public int Breaks { get; private set; }
+
     public static async Task<Trial> RunAsync(ClassPair pair, Build former, Build next)
     {
         var trial = new Trial(pair);
-        await trial.RunAsync(former, next);
-        await trial.RunAsync(next, former);
+        await trial.RunAndJudgeAsync(former, next, isUndone: false);
+        await trial.RunAndJudgeAsync(next, former, isUndone: true);
         return trial;
+    }
+
+    private async Task RunAndJudgeAsync(Build writer, Build reader, bool isUndone)
+    {
+        var earlierRefusals = RightRefusals;
+        await RunAsync(writer, reader);
+        var verdict = new Verdict(pair, isUndone, writer.Describe(pair), reader.Describe(pair));
+        if (verdict.IsBreak)
+            Breaks++;
+        if (verdict.FindFault(wasRefused: RightRefusals > earlierRefusals) is { } fault)
+            Failures.Add(new($"The contract of {reader} after that of {writer}", fault));
     }
 
     private async Task RunAsync(Build writer, Build reader)

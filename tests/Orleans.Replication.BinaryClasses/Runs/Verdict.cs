@@ -1,0 +1,37 @@
+using Orleans.Replication.BinaryClasses.Classes;
+using Orleans.Replication.Groups.Contracts;
+
+namespace Orleans.Replication.BinaryClasses.Runs;
+
+/// <summary>What the comparison of state contracts finds for one direction of a pair. It must agree with the real reads.</summary>
+/// <param name="isUndone">True if the former build follows the next one. That undoes the edit, which can be a break.</param>
+internal sealed class Verdict(ClassPair pair, bool isUndone, ContractSet writer, ContractSet reader)
+{
+    private readonly ContractFindings _found =
+        ContractComparison.Compare(writer, writer.States.Values.Single(), reader, reader.States.Values.Single(), new());
+
+    public bool IsBreak => _found.Breaks.Count > 0;
+
+    private Member Edited => pair.Former.Except(pair.Next).First();
+
+    /// <summary>An unused id loses the stored value. An undone change of a number narrows it, unless it was an enum.</summary>
+    private bool MustBreak => pair.Edit == Edit.UnusedId
+        || (pair.Edit == Edit.OtherNumber && isUndone && !pair.Next.Except(pair.Former).Single().Type.Contains("Level"));
+
+    /// <summary>Undoing these edits moves members, which the manual does not call safe.</summary>
+    private bool MayBreak => MustBreak || (isUndone && pair.Edit is Edit.RenameBesideNew or Edit.PullUp);
+
+    /// <param name="wasRefused">True if the reader's type could not hold a value.</param>
+    /// <returns>Null if the verdict is right.</returns>
+    public string? FindFault(bool wasRefused)
+    {
+        if (IsBreak && !MayBreak)
+            return $"A safe edit is called a break: {_found.Summary}";
+        if (MustBreak && !_found.Breaks.Exists(NamesEdited))
+            return $"The break of {Edited.Name} is not named. {_found.Summary}";
+        var isAnnounced = IsBreak || _found.Notes.Exists(note => note.Contains("cannot be read") && NamesEdited(note));
+        return wasRefused && !isAnnounced ? "A read was refused, but the edit is called safe, without a note on that." : null;
+    }
+
+    private bool NamesEdited(string finding) => finding.Contains($".{Edited.Name}");
+}
