@@ -1,3 +1,4 @@
+using System.Collections.Immutable;
 using Newtonsoft.Json;
 using Newtonsoft.Json.Converters;
 
@@ -258,6 +259,57 @@ internal static class Edits
         internal sealed class After
         {
             [Id(0)] public List<int> Items { get; } = [];
+        }
+    }
+
+    internal static class LazyList
+    {
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public List<int> Items { get; set; } = [];
+        }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(0)] private List<int>? _items;
+
+            public List<int> Items => _items ??= [];
+        }
+    }
+
+    internal static class ChangedView
+    {
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0), JsonProperty] private readonly List<int> _items = [];
+
+            public IEnumerable<int> View => _items;
+        }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(0), JsonProperty] private readonly List<int> _items = [];
+
+            public IEnumerable<int> View => _items.Order();
+        }
+    }
+
+    internal static class PrivateImmutableDictionary
+    {
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public ImmutableDictionary<int, int>? Counts { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(0)] public ImmutableDictionary<int, int>? Counts { get; private set; }
         }
     }
 

@@ -11,6 +11,7 @@ internal sealed class JsonContractReader(string format, JsonSerializerSettings s
 {
     private readonly IContractResolver? _ownResolver = ResolverOf(settings);
     private readonly JsonConverter[] _converters = ConvertersOf(settings);
+    private readonly JsonProbe _probe = new(settings);
 
     public override StoredNaming Naming => settings.TypeNameHandling switch
     {
@@ -72,11 +73,16 @@ internal sealed class JsonContractReader(string format, JsonSerializerSettings s
         if (property.Writable || !property.Readable
             || JsonMember.Of(owner).FirstOrDefault(one => one.Property == property) is not { } member)
             return true;
-        if (member.IsParameter || (member.HasPrivateSetter && _ownResolver is null))
+        if (member.IsParameter || (member.HasPrivateSetter && _ownResolver is null && _probe.CanSet(member)))
             return true;
         var type = member.Type;
         var isFixed = type.IsValueType || type.IsArray || type == typeof(string) || type.Namespace == "System.Collections.Immutable";
-        return !isFixed && member.HasOwnField;
+        if (isFixed || member.IsPlain)
+            return !isFixed;
+
+        // If the field is stored too, the getter is only a view of it.
+        return Getters.FindField(member) is { } held
+            && !owner.Properties.Any(one => !one.Ignored && one.UnderlyingName == held.Name);
     }
 
     /// <summary>Returns the type of a member, which may have converters of its own.</summary>
