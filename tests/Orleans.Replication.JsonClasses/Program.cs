@@ -40,10 +40,13 @@ async Task<int> RunAsync(ParseResult given)
     var temporary = Directory.CreateTempSubdirectory("json-classes-");
     try
     {
-        var trials = await TryAllAsync(given, classes, given.GetValue(keep) ?? temporary.FullName);
+        var folder = Path.Combine(given.GetValue(keep) ?? temporary.FullName, Workspace.Fingerprint(classes));
+        var workspace = new Workspace(folder, classes);
+        var trials = await TryAllAsync(given, workspace);
         if (given.GetValue(show) is not null)
             Report.Show(trials[0]);
-        return Report.Summarize(trials) == 0 ? 0 : 1;
+        var wrongContracts = ContractReport.Run(workspace, trials);
+        return Report.Summarize(trials, wrongContracts) == 0 ? 0 : 1;
     }
     finally
     {
@@ -51,12 +54,12 @@ async Task<int> RunAsync(ParseResult given)
     }
 }
 
-async Task<Trial[]> TryAllAsync(ParseResult given, StateClass[] classes, string folder)
+async Task<Trial[]> TryAllAsync(ParseResult given, Workspace workspace)
 {
+    var classes = workspace.Classes;
     var fingerprint = Workspace.Fingerprint(classes);
     var file = given.GetValue(stored);
     var known = file is null || given.GetValue(rewrite) ? null : StoredResults.Read(file, fingerprint, classes.Length);
-    var workspace = new Workspace(Path.Combine(folder, fingerprint), classes);
     var outcomes = await workspace.RunAsync(Array.FindAll(Job.Reads, pair => known is null || !pair.IsEarlier));
     var trials = new Trial[classes.Length];
     foreach (var (index, state) in classes.Index())

@@ -18,6 +18,17 @@ internal static class Serializers
 {
     public static IGrainStorageSerializer Create(Build build, Assembly classes, Settings settings)
     {
+        var services = CreateServices(build, classes, settings);
+        return build switch
+        {
+            Build.Plain => services.GetRequiredService<IGrainStorageSerializer>(),
+            Build.Frozen => CreateFrozen(services),
+            _ => CurrentSerializer.From(services),
+        };
+    }
+
+    public static IServiceProvider CreateServices(Build build, Assembly classes, Settings settings)
+    {
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.UseOrleans(silo =>
         {
@@ -31,13 +42,7 @@ internal static class Serializers
         // Orleans' source generator would register the types of an application.
         builder.Services.Configure<TypeManifestOptions>(manifest =>
             manifest.AllowedTypes.UnionWith(classes.GetExportedTypes().Select(type => type.FullName!)));
-        var services = builder.Build().Services;
-        return build switch
-        {
-            Build.Plain => services.GetRequiredService<IGrainStorageSerializer>(),
-            Build.Frozen => CreateFrozen(services),
-            _ => CurrentSerializer.From(services),
-        };
+        return builder.Build().Services;
     }
 
     private static void Change(JsonSerializerSettings json, Assembly classes, Settings settings)

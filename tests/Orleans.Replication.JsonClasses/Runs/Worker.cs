@@ -32,6 +32,30 @@ internal sealed class Worker(Assembly library, IGrainStorageSerializer serialize
         }
     }
 
+    public Outcome Read(StateClass state, string? record)
+    {
+        if (record is null)
+            return new([], Error: "The write has failed.");
+        SetClock(ReadTimeSeconds);
+        try
+        {
+            // A reader may learn from its first reading, so the second one can differ.
+            var first = ReadOnce();
+            var second = ReadOnce();
+            return new([.. first.Zip(second, (one, other) => one == other ? one : $"{one}, but then {other}")]);
+        }
+        catch (TargetInvocationException error)
+        {
+            return new([], Error: Describe(error));
+        }
+
+        string[] ReadOnce()
+        {
+            var value = Call(nameof(serializer.Deserialize), state, new BinaryData(record));
+            return Observe(state, value, isRead: true);
+        }
+    }
+
     private static string Describe(Exception error)
     {
         var cause = error.GetBaseException();
@@ -56,30 +80,6 @@ internal sealed class Worker(Assembly library, IGrainStorageSerializer serialize
         var later = Observe(state, Create(state), isRead: false);
         var damage = later.SequenceEqual(expected) ? null : $"The write changed statics: {string.Join(" | ", later)}";
         return new(expected, OlderRecords.Apply(state.Edit, record.ToString()), damage);
-    }
-
-    private Outcome Read(StateClass state, string? record)
-    {
-        if (record is null)
-            return new([], Error: "The write has failed.");
-        SetClock(ReadTimeSeconds);
-        try
-        {
-            // A reader may learn from its first reading, so the second one can differ.
-            var first = ReadOnce();
-            var second = ReadOnce();
-            return new([.. first.Zip(second, (one, other) => one == other ? one : $"{one}, but then {other}")]);
-        }
-        catch (TargetInvocationException error)
-        {
-            return new([], Error: Describe(error));
-        }
-
-        string[] ReadOnce()
-        {
-            var value = Call(nameof(serializer.Deserialize), state, new BinaryData(record));
-            return Observe(state, value, isRead: true);
-        }
     }
 
     private string[] Observe(StateClass state, object? value, bool isRead)

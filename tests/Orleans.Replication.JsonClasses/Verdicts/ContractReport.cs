@@ -1,0 +1,34 @@
+using System.Runtime.Loader;
+using Orleans.Replication.JsonClasses.Classes;
+using Orleans.Replication.JsonClasses.Runs;
+
+namespace Orleans.Replication.JsonClasses.Verdicts;
+
+/// <summary>Checks the state contracts of all classes, and prints the faults.</summary>
+internal static class ContractReport
+{
+    /// <summary>It runs in the main process. Its reads may damage statics, which only the workers' results depend on.</summary>
+    /// <returns>The classes that failed.</returns>
+    public static HashSet<StateClass> Run(Workspace workspace, Trial[] trials)
+    {
+        // A file that is loaded by its path cannot be deleted on Windows.
+        using var image = File.OpenRead(workspace.Library);
+        var library = AssemblyLoadContext.Default.LoadFromStream(image);
+        var probes = Enum.GetValues<Settings>().ToDictionary(
+            settings => settings,
+            settings => new ContractProbe(library, Serializers.CreateServices(Build.Current, library, settings)));
+        HashSet<StateClass> failed = [];
+        foreach (var trial in trials)
+        {
+            foreach (var fault in probes[trial.Class.Settings].FindFaults(trial.Class, trial.WrittenBy(Build.Current).Record))
+            {
+                Console.WriteLine($"The contract of class {trial.Class.Number} is wrong. {fault}");
+                failed.Add(trial.Class);
+            }
+        }
+
+        Console.WriteLine($"Contracts: the reader confirms {probes.Values.Sum(probe => probe.ReadMembers)} members as read, "
+            + $"and {probes.Values.Sum(probe => probe.ComputedMembers)} as computed.");
+        return failed;
+    }
+}
