@@ -59,9 +59,22 @@ public sealed class Builds : IDisposable
         {
             var retired = new Retirements();
             found = ContractComparison.Compare(noted, noted.States[Address], build, build.States[Address], retired);
-            noted = ContractText.Parse(ContractText.Write(retired.AddTo(build)));
+            var next = ContractText.Write(retired.AddTo(build));
+            AssertSameWithSharedTypes(noted, build, found, next);
+            noted = ContractText.Parse(next);
         }
 
         return found!;
+    }
+
+    /// <summary>A silo neither parses nor compares the classes that have not changed. That must give the same result.</summary>
+    private static void AssertSameWithSharedTypes(ContractSet noted, ContractSet build, ContractFindings expected, string next)
+    {
+        var shared = ContractText.Parse(ContractText.Write(noted), known: build);
+        var retired = new Retirements();
+        var found = ContractComparison.Compare(shared, shared.States[Address], build, build.States[Address], retired);
+        Assert.Equal(expected.Breaks, found.Breaks);
+        Assert.Equal(expected.Notes, found.Notes);
+        Assert.Equal(next, ContractText.Write(retired.AddTo(build)));
     }
 }

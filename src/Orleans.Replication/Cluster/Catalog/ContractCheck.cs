@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
@@ -40,6 +41,9 @@ internal sealed partial class ContractCheck(
     private readonly ServedContracts? _folder = host is null ? null : new(options.Value.DataDirectory);
     private readonly TaskCompletionSource _attempted = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly HashSet<StateAddress> _reported = [];
+
+    /// <summary>A start judges several times, and most states have the same record each time.</summary>
+    private readonly ConcurrentDictionary<StateAddress, ContractVerdict> _verdicts = [];
     private volatile bool _mayServe = !options.Value.RefuseBreakingChanges;
     private volatile Tuple<bool>? _mayLead;
     private bool _isNoted;
@@ -137,7 +141,11 @@ internal sealed partial class ContractCheck(
                 await TryNoteAsync(stopping).ConfigureAwait(false);
             _attempted.TrySetResult();
             if (_isNoted)
+            {
+                _verdicts.Clear();
                 return;
+            }
+
             await Task.Delay(pause, time, stopping).ConfigureAwait(false);
         }
     }
@@ -155,7 +163,14 @@ internal sealed partial class ContractCheck(
     }
 
     private List<ContractVerdict> Judge(NotedContracts noted) =>
-        [.. declared.All.Select(own => ContractRules.Judge(own, noted.States.GetValueOrDefault(own.Address), Permits))];
+        [.. declared.All.Select(own => Judge(own, noted.States.GetValueOrDefault(own.Address)))];
+
+    private ContractVerdict Judge(DeclaredContract own, NotedContract? noted)
+    {
+        if (!_verdicts.TryGetValue(own.Address, out var verdict) || !NotedContract.AreSame(verdict.Noted, noted))
+            _verdicts[own.Address] = verdict = ContractRules.Judge(own, noted, Permits);
+        return verdict;
+    }
 
     /// <summary>A contract that has served from this folder is never refused, also if the cluster has not noted it.</summary>
     private List<ContractVerdict> FindRefused(List<ContractVerdict> verdicts)

@@ -101,8 +101,12 @@ internal sealed partial class ContractComparison
         }
 
         Compare(_former.Type, _now.Type, new(_now.Type.Arguments is [] ? ShortNameOf(_now.Type) : "state"), isNamed: false);
+        var unchanged = _set.SharedWith(_formerSet);
         while (_waiting.TryDequeue(out var next))
-            CompareMembers(next.Former, next.Now, next.Path);
+        {
+            if (!ReferenceEquals(next.Former, next.Now) || !unchanged.Contains(next.Now))
+                CompareMembers(next.Former, next.Now, next.Path);
+        }
     }
 
     private TypeContract? FindFormer(StoredType type) => _formerSet.Find(_former.Format, type);

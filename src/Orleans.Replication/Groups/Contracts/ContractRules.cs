@@ -44,7 +44,7 @@ internal static class ContractRules
         if (noted?.Current == own.Hash)
             return new(own, noted, Break: null, Merged: null);
         var contract = own.Build.Only(own.State);
-        if (noted?.Unpack() is not { } former || former.States.GetValueOrDefault(own.Address) is not { } formerState)
+        if (noted?.Unpack(contract) is not { } former || former.States.GetValueOrDefault(own.Address) is not { } formerState)
             return new(own, noted, Break: null, contract);
         var retired = new Retirements();
         var found = ContractComparison.Compare(former, formerState, contract, own.State, retired);

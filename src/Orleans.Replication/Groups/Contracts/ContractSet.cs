@@ -151,8 +151,40 @@ internal sealed class ContractSet
     {
         var part = new ContractSet { States = { [state.Address] = state } };
         foreach (var entry in Reach(state.Format, state.Type))
-            part.TryAdd(entry.Contract);
+            part._types.Add((state.Format, entry.Contract.Type.Text), entry);
         return part;
+    }
+
+    /// <summary>Returns the types that another set shares with this one, together with everything that they contain.</summary>
+    public HashSet<TypeContract> SharedWith(ContractSet other)
+    {
+        var shared = new HashSet<TypeContract>(ReferenceEqualityComparer.Instance);
+        var changed = new Stack<Entry>();
+        var owners = new List<(Entry Inner, Entry Owner)>();
+        foreach (var (key, entry) in _types)
+        {
+            if (!ReferenceEquals(other._types.GetValueOrDefault(key)?.Contract, entry.Contract))
+            {
+                changed.Push(entry);
+                continue;
+            }
+
+            shared.Add(entry.Contract);
+            foreach (var inner in ContentsOf(entry))
+                owners.Add((inner, entry));
+        }
+
+        var ownersOf = owners.ToLookup(pair => pair.Inner, pair => pair.Owner);
+        while (changed.TryPop(out var entry))
+        {
+            foreach (var owner in ownersOf[entry])
+            {
+                if (shared.Remove(owner.Contract))
+                    changed.Push(owner);
+            }
+        }
+
+        return shared;
     }
 
     /// <summary>Returns the contracts of a type and of everything that it contains.</summary>
@@ -185,7 +217,7 @@ internal sealed class ContractSet
         var waiting = new Stack<Entry>(found);
         while (waiting.TryPop(out var entry))
         {
-            foreach (var inner in entry.Contents ??= EntriesOf(format, entry.Contract.Contents))
+            foreach (var inner in ContentsOf(entry))
             {
                 if (found.Add(inner))
                     waiting.Push(inner);
@@ -194,6 +226,8 @@ internal sealed class ContractSet
 
         return found;
     }
+
+    private Entry[] ContentsOf(Entry entry) => entry.Contents ??= EntriesOf(entry.Contract.Format, entry.Contract.Contents);
 
     private Entry[] EntriesOf(string format, IEnumerable<StoredType> types) =>
         [.. types.Select(type => _types.GetValueOrDefault((format, type.Text))).OfType<Entry>().Distinct()];

@@ -23,6 +23,11 @@ internal sealed record NotedContract(IReadOnlyList<long> Served, IReadOnlyList<O
     /// <summary>The break of the current contract; null if it has none.</summary>
     public OpenBreak? Break => Breaks.FirstOrDefault(open => open.Build == Current);
 
+    public static bool AreSame(NotedContract? one, NotedContract? other) => one is null || other is null
+        ? one == other
+        : one.Served.SequenceEqual(other.Served) && one.Breaks.SequenceEqual(other.Breaks)
+            && one.Packed.Span.SequenceEqual(other.Packed.Span);
+
     public static byte[] Pack(ContractSet contract)
     {
         using var packed = new MemoryStream();
@@ -55,8 +60,9 @@ internal sealed record NotedContract(IReadOnlyList<long> Served, IReadOnlyList<O
         return writer.Rest(Packed.Span).ToArray();
     }
 
+    /// <param name="known">The result shares the types that are the same in this set. A comparison skips those.</param>
     /// <returns>Null if the contract was too large to note, or if a later release has written lines that this one lacks.</returns>
-    public ContractSet? Unpack()
+    public ContractSet? Unpack(ContractSet? known = null)
     {
         try
         {
@@ -65,7 +71,9 @@ internal sealed record NotedContract(IReadOnlyList<long> Served, IReadOnlyList<O
             var buffer = new byte[16 << 10];
             while (text.Length <= MaxTextBytes && deflate.Read(buffer) is > 0 and var read)
                 text.Write(buffer, 0, read);
-            return text.Length is 0 or > MaxTextBytes ? null : ContractText.Parse(Encoding.UTF8.GetString(text.ToArray()));
+            return text.Length is 0 or > MaxTextBytes
+                ? null
+                : ContractText.Parse(Encoding.UTF8.GetString(text.GetBuffer(), 0, (int)text.Length), known ?? new());
         }
         catch (Exception error) when (error is FormatException or InvalidDataException)
         {

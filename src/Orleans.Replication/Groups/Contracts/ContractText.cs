@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Runtime.CompilerServices;
 using System.Text;
 using Orleans.Replication.Groups.Catalog;
 using static Orleans.Replication.Groups.Contracts.StoredType;
@@ -15,6 +16,9 @@ internal static class ContractText
     private const string Required = "required";
 
     private static readonly CultureInfo Invariant = CultureInfo.InvariantCulture;
+
+    /// <summary>A class is written for each state that contains it.</summary>
+    private static readonly ConditionalWeakTable<TypeContract, string> Written = [];
 
     public static string Write(ContractSet set)
     {
@@ -37,12 +41,27 @@ internal static class ContractText
             + $"{state.Format} {state.Type}{naming}\n";
     }
 
-    public static string Write(TypeContract type)
+    public static string Write(TypeContract type) => Written.GetValue(type, WriteLines);
+
+    /// <summary>Reads what <see cref="Write(ContractSet)"/> has written. It parses only the types that have changed.</summary>
+    /// <param name="known">The result shares each of these types that has the same text.</param>
+    /// <exception cref="FormatException">A line is malformed.</exception>
+    public static ContractSet Parse(string text, ContractSet known)
     {
-        var text = new StringBuilder($"{type.Format} {Word(type.Kind)} {type.Type}\n");
-        foreach (var line in LinesOf(type))
-            text.Append("  ").Append(line).Append('\n');
-        return text.ToString();
+        var byText = known.Types.ToDictionary(Write, StringComparer.Ordinal).GetAlternateLookup<ReadOnlySpan<char>>();
+        var changed = new StringBuilder();
+        List<TypeContract> shared = [];
+        foreach (var range in text.AsSpan().Split("\n\n"))
+        {
+            var withLineEnd = text.AsSpan(range.Start..Math.Min(range.End.Value + 1, text.Length));
+            if (byText.TryGetValue(withLineEnd, out var type))
+                shared.Add(type);
+            else
+                changed.Append(withLineEnd);
+        }
+
+        var set = Parse(changed.ToString());
+        return shared.TrueForAll(set.TryAdd) ? set : throw Repeated();
     }
 
     /// <exception cref="FormatException">A line is malformed. The message has its number.</exception>
@@ -73,6 +92,14 @@ internal static class ContractText
         }
 
         return set;
+    }
+
+    private static string WriteLines(TypeContract type)
+    {
+        var text = new StringBuilder($"{type.Format} {Word(type.Kind)} {type.Type}\n");
+        foreach (var line in LinesOf(type))
+            text.Append("  ").Append(line).Append('\n');
+        return text.ToString();
     }
 
     private static string Word<T>(T value)
