@@ -73,13 +73,19 @@ internal sealed partial class ContractCheck(
     {
         // Many classes take a moment, which the replicas need anyway to open.
         if (options.Value.RefuseBreakingChanges)
-            loops.Subscribe(lifecycle, "description of state contracts", ReplicationStages.Host - 1, _ => Task.FromResult(declared.All));
+            loops.Subscribe(lifecycle, "description of state contracts", ReplicationStages.Host - 1, DescribeAsync);
         loops.Subscribe(lifecycle, "noting of state contracts", ReplicationStages.CatchUp + 2, RunAsync);
-        lifecycle.Subscribe(nameof(ContractCheck), ReplicationStages.CatchUp + 3, _ => Task.CompletedTask, async stopping =>
-            await ((Task)_attempted.Task.WaitAsync(StopWait, time, stopping)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing));
+        lifecycle.Subscribe(nameof(ContractCheck), ReplicationStages.CatchUp + 3, _ => Task.CompletedTask, StopAsync);
+
+        Task DescribeAsync(CancellationToken _) => Task.FromResult(declared.All);
+
+        async Task StopAsync(CancellationToken stopping) =>
+            await _attempted.Task.WaitAsync(StopWait, time, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
-    /// <summary>The step before the silo changes the catalog. A build that has not served waits for a leader. Writes nothing.</summary>
+    /// <summary>
+    /// The step before the silo changes the catalog. A build that has not served waits for a leader. Writes nothing.
+    /// </summary>
     /// <exception cref="ReplicationConfigurationException">The build has a break.</exception>
     public async Task RefuseAsync(CancellationToken cancellationToken)
     {
@@ -189,10 +195,11 @@ internal sealed partial class ContractCheck(
         verdicts = verdicts.ConvertAll(one => empty.Contains(one.Own.Address) ? ContractRules.WithoutRecords(one) : one);
         if (_mayServe || FindRefused(verdicts) is not [_, ..] refused)
             return (noted, verdicts);
-        var lines = refused.Select((one, i) => UserText.Printable(ContractRules.Describe(one.Own.Address, one.Break!, Permits.Count + i)));
+        var breaks = refused.Select((one, i) => ContractRules.Describe(one.Own.Address, one.Break!, Permits.Count + i));
         throw new ReplicationConfigurationException(
-            $"This silo does not start, because of {nameof(RaftReplicationOptions.RefuseBreakingChanges)}. Its build has stored no "
-            + $"state. Return to the former build, or correct the classes.{Environment.NewLine}{string.Join(Environment.NewLine, lines)}");
+            $"This silo does not start, because of {nameof(RaftReplicationOptions.RefuseBreakingChanges)}. "
+            + "Its build has stored no state. Return to the former build, or correct the classes."
+            + string.Concat(breaks.Select(text => Environment.NewLine + UserText.Printable(text))));
     }
 
     /// <summary>Sets <see cref="_isNoted"/>, unless a later attempt may succeed.</summary>
@@ -221,7 +228,7 @@ internal sealed partial class ContractCheck(
 
             _isNoted = true;
         }
-        catch (Exception error) when (error is ReplicationException && (_mayServe || error is not ReplicationConfigurationException))
+        catch (ReplicationException error) when (_mayServe || error is not ReplicationConfigurationException)
         {
             LogRetry(error);
         }
