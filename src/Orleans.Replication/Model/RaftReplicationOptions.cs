@@ -267,8 +267,9 @@ public sealed partial record RaftReplicationOptions : RaftOptions
     /// <summary>
     /// The length of the lease under which the grains of a Raft grain directory work on this silo, with or without a replica.
     /// If the silo cannot renew it in the group <c>default</c>, these grains wait, and after this time other silos may activate
-    /// them. The grains of a killed silo are unavailable for as long. It grows by itself while the group is slow. Default: 10 s;
-    /// 1 s to 10 minutes. Zero switches it off: the grains never wait, and a grain can have two activations.
+    /// them. The grains of a killed silo are unavailable for as long, unless it restarts in its data folder on the same running
+    /// machine. The lease grows by itself while the group is slow. Default: 10 s; 1 s to 10 minutes. Zero switches it off: the
+    /// grains never wait, and a grain can have two activations.
     /// </summary>
     public TimeSpan ActivationLease { get; set; } = TimeSpan.FromSeconds(10);
 
