@@ -143,7 +143,7 @@ internal static class Edits
         [GenerateSerializer]
         internal sealed class After
         {
-            [Id(0), JsonProperty("Gold")] public int OldGold { get; set; }
+            [Id(0), JsonProperty(nameof(Before.Gold))] public int OldGold { get; set; }
             [Id(1), JsonProperty("Gold2")] public decimal? Gold { get; set; }
         }
     }

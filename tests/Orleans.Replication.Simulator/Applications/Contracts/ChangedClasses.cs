@@ -25,10 +25,11 @@ internal static class ChangedClasses
     public static async Task A_breaking_build_stops_at_its_first_silo_and_notes_nothing(Simulation sim, Storage storage)
     {
         var it = await DeviceCluster.StartAsync(sim, settings => In(storage, settings));
-        var before = await it.ReadNotedAsync(it.Silos[1]);
+        var before = await DeviceCluster.ReadNotedAsync(it.Silos[1]);
 
         var refusal = await it.RequireRefusalAsync(it.Silos[0], it.With(typeof(Breaking)));
-        sim.Require((await it.ReadNotedAsync(it.Silos[1])).Version == before.Version, "The refused build was noted.");
+        var after = await DeviceCluster.ReadNotedAsync(it.Silos[1]);
+        sim.Require(after.Version == before.Version, "The refused build was noted.");
         await it.RequireStartAsync(it.Silos[0], it.With(typeof(First)));
         await it.RequireActiveAsync();
 
@@ -175,7 +176,7 @@ internal static class ChangedClasses
 
         await it.RequireStartAsync(worker, it.With(null));
         await it.Terminal.RequireAsync($"catalog forget grain/{DeviceBuilds.Type}/{State}");
-        var noted = (await it.ReadNotedAsync(silo)).States.Keys;
+        var noted = (await DeviceCluster.ReadNotedAsync(silo)).States.Keys;
         sim.Require(noted.Any() && noted.All(state => state.GrainType != DeviceBuilds.Type), "The contract stays, or all are gone.");
     }
 
@@ -189,7 +190,7 @@ internal static class ChangedClasses
         await it.RequireStartAsync(it.Silos[0], upgraded);
         await it.RequireStartAsync(it.Deployment.Nodes[^1], upgraded);
         await sim.Delay(Seconds(10));
-        sim.Require((await it.ReadNotedAsync(it.Silos[0])).Version == 0, "A contract was noted before the rise.");
+        sim.Require((await DeviceCluster.ReadNotedAsync(it.Silos[0])).Version == 0, "A contract was noted before the rise.");
 
         await it.Deployment.RollOutAsync(it.With(typeof(First)));
         await it.Terminal.RequireAsync("raise-version");
