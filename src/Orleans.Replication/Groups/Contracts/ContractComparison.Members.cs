@@ -72,7 +72,7 @@ internal sealed partial class ContractComparison
             if (places.TryGetValue(stored.Place, out var member))
                 CompareInPlace(stored, member, path.To(member.Name));
             else if (!stored.IsRetired && added.Exists(other => HaveOneName(other, stored)))
-                Break(path.To(stored.Name), $"has another [Id], so its stored value would not be read. Give it [Id({stored.Place.Id})] again.");
+                Break(path.To(stored.Name), $"has another [Id], and loses its stored value. Give it [Id({stored.Place.Id})] again.");
         }
 
         foreach (var member in now.Marks.Contains(ContractMarks.NoInitializers) ? added : [])

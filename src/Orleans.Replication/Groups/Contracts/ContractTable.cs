@@ -31,7 +31,7 @@ internal sealed record NotedContract(IReadOnlyList<long> Served, IReadOnlyList<O
     public static byte[] Pack(ContractSet contract)
     {
         using var packed = new MemoryStream();
-        using (var deflate = new DeflateStream(packed, CompressionLevel.Optimal, leaveOpen: true))
+        using (var deflate = new DeflateStream(packed, CompressionLevel.Fastest, leaveOpen: true))
             deflate.Write(Encoding.UTF8.GetBytes(ContractText.Write(contract)));
         return packed.ToArray();
     }

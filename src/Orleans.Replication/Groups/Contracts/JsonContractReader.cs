@@ -97,8 +97,11 @@ internal sealed class JsonContractReader(string format, JsonSerializerSettings s
 
     private StoredType CreateBare(Type type, JsonConverter? converter, JsonConverter? itemConverter)
     {
-        var contract = Resolver.ResolveContract(type);
-        converter ??= contract.Converter ?? Array.Find(_converters, one => one.CanConvert(type));
+        // Newtonsoft.Json compiles code for each contract, which would delay the start. The usual collections need none.
+        var isSequence = _ownResolver is null
+            && (type.IsSZArray || (type.IsGenericType && type.GetGenericTypeDefinition() == typeof(List<>)));
+        var contract = isSequence ? null : Resolver.ResolveContract(type);
+        converter ??= contract?.Converter ?? Array.Find(_converters, one => one.CanConvert(type));
         if (type.IsEnum && converter?.GetType() == typeof(StringEnumConverter))
             return ByName(type);
         var hasMembers = contract is JsonObjectContract or JsonArrayContract or JsonDictionaryContract;

@@ -70,7 +70,9 @@ internal sealed class StoredType
         return rest.IsEmpty ? type : throw NotAType();
     }
 
-    /// <summary>Turns any name into one word without the signs of a type. <see cref="Uri.UnescapeDataString(string)"/> undoes it.</summary>
+    /// <summary>
+    /// Turns any name into one word without the signs of a type. <see cref="Uri.UnescapeDataString(string)"/> undoes it.
+    /// </summary>
     public static string Escape(string name)
     {
         if (!name.Any(IsSpecial))
