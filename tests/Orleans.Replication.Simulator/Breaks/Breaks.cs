@@ -46,6 +46,7 @@ internal sealed record Break(string Name, Type Type, string Method, string Repla
                 ?? AccessTools.DeclaredMethod(typeof(ReadLeaseBreaks), Replacement)
                 ?? AccessTools.DeclaredMethod(typeof(PointBreaks), Replacement)
                 ?? AccessTools.DeclaredMethod(typeof(BatchBreaks), Replacement)
+                ?? AccessTools.DeclaredMethod(typeof(ContractBreaks), Replacement)
                 ?? AccessTools.DeclaredMethod(typeof(StateRuleBreaks), Replacement)));
     }
 }

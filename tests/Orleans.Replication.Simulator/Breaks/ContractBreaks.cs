@@ -22,7 +22,5 @@ internal static class ContractBreaks
 
     private static bool Never(out bool __result) => Return(false, out __result);
 
-    private static bool Nothing() => false;
-
     private static bool NoRefusal(out string? __result) => Return(null, out __result);
 }
