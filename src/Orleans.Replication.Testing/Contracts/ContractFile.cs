@@ -49,8 +49,13 @@ internal sealed class ContractFile(string path, bool mayWrite)
     private static string Differences(string former, string now)
     {
         var (before, after) = (WithOwners(former), WithOwners(now));
-        var changed = before.Except(after).Select(line => $"- {line}").Concat(after.Except(before).Select(line => $"+ {line}"));
-        return string.Concat(changed.Take(MaxShownLines).Select(line => Environment.NewLine + line));
+        return Show('-', [.. before.Except(after)]) + Show('+', [.. after.Except(before)]);
+
+        static string Show(char sign, List<string> lines)
+        {
+            var shown = lines.Count > MaxShownLines ? [.. lines[..MaxShownLines], $"{lines.Count - MaxShownLines} more lines"] : lines;
+            return string.Concat(shown.Select(line => $"{Environment.NewLine}{sign} {line}"));
+        }
 
         static List<string> WithOwners(string text)
         {
@@ -93,6 +98,9 @@ internal sealed class ContractFile(string path, bool mayWrite)
         notes.AddRange(vanished.Select(state => $"This build no longer declares {state.Address}. Its records stay unused."));
         if (breaks.Count == 0)
             return notes.ConvertAll(UserText.Printable);
+        var unused = permits.Where(permit => permit.StartsWith("contract", StringComparison.Ordinal))
+            .Except(declared.Select(own => own.Permit));
+        breaks.AddRange(unused.Select(permit => $"The entry \"{permit}\" names no contract of this build."));
         throw new ReplicationConfigurationException(UserText.PrintableLines(
             $"Stored states would not stay readable. '{path}' is unchanged.\n{string.Join('\n', breaks)}"));
     }

@@ -50,6 +50,8 @@ public sealed class EditTests(Builds builds) : IClassFixture<Builds>
     [InlineData(typeof(Edits.RenamedWithAlias), Safe, Safe)]
     [InlineData(typeof(Edits.RemovedSubclass), "AfterAxe, which this build lacks", "AfterAxe, which this build lacks")]
     [InlineData(typeof(Edits.ChangedSubclass), "'After.Item(AfterSword).Gold' was", "'After.Item(AfterSword).Gold' was")]
+    [InlineData(typeof(Edits.UnsignedEnum), "an enum of int, and is now one of byte", Safe)]
+    [InlineData(typeof(Edits.AbstractClass), "its class is abstract now", "its class is abstract now")]
     [InlineData(typeof(Edits.Endless), Safe, Safe)]
     public void Each_break_is_named_and_no_safe_edit(Type edit, string? binary, string? json)
     {
@@ -64,6 +66,10 @@ public sealed class EditTests(Builds builds) : IClassFixture<Builds>
     [InlineData(typeof(Edits.DoubleToDecimal), "'After.Price' was stored as double. As decimal, a record with NaN")]
     public void A_safe_edit_that_may_surprise_gets_a_note(Type edit, string note) =>
         Assert.Contains(note, Assert.Single(Compare(Builds.Binary, edit).Notes), StringComparison.Ordinal);
+
+    [Fact]
+    public void A_time_that_gets_an_offset_has_a_note_on_the_time_zone() =>
+        Assert.Contains("time zone", Assert.Single(Compare(Builds.Json, typeof(Edits.TimeWithOffset)).Notes), StringComparison.Ordinal);
 
     [Fact]
     public void A_former_name_is_needed_in_each_later_build()

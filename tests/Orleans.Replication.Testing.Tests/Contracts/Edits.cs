@@ -741,6 +741,43 @@ internal static class Edits
         }
     }
 
+    internal static class UnsignedEnum
+    {
+        internal enum BeforeKind { New, Active }
+
+        [GenerateSerializer]
+        internal sealed record Before(BeforeKind Kind);
+
+        internal enum AfterKind : byte { New, Active }
+
+        [GenerateSerializer]
+        internal sealed record After(AfterKind Kind);
+    }
+
+    internal static class AbstractClass
+    {
+        [GenerateSerializer]
+        internal sealed class BeforeItem;
+
+        [GenerateSerializer]
+        internal sealed record Before(BeforeItem Item);
+
+        [GenerateSerializer]
+        internal abstract class AfterItem;
+
+        [GenerateSerializer]
+        internal sealed record After(AfterItem Item);
+    }
+
+    internal static class TimeWithOffset
+    {
+        [GenerateSerializer]
+        internal sealed record Before(DateTime At);
+
+        [GenerateSerializer]
+        internal sealed record After(DateTimeOffset At);
+    }
+
     internal static class Endless
     {
         [GenerateSerializer]

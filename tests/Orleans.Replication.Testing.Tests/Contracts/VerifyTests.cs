@@ -109,8 +109,9 @@ public sealed class VerifyTests : IDisposable
         Assert.Equal(former, Text);
         var entries = error.Message.Split('"').Where(part => part.StartsWith("contract/", StringComparison.Ordinal)).ToList();
         Assert.Equal(5, entries.Count);
-        _permits.AddRange(entries[1..]);
-        Assert.Throws<ReplicationConfigurationException>(() => Verify());
+        _permits.AddRange([.. entries[1..], entries[0][..^1]]);
+        var mistyped = Assert.Throws<ReplicationConfigurationException>(() => Verify());
+        Assert.Contains($"\"{entries[0][..^1]}\" names no contract", mistyped.Message, StringComparison.Ordinal);
         _permits.Add(entries[0]);
         Verify();
         Assert.DoesNotContain("value 2", Text, StringComparison.Ordinal);

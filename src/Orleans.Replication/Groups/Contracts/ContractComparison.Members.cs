@@ -126,8 +126,7 @@ internal sealed partial class ContractComparison
                 && FrameworkTypes.ReadsScalar(stored.WithoutNull.Text, now.WithoutNull.Text, isBinary: true));
     }
 
-    /// <returns>False if the type of the numbers does not fit.</returns>
-    private bool TryCompareValues(TypeContract former, bool wasByName, TypeContract now, bool isByName, MemberPath path)
+    private void CompareValues(TypeContract former, bool wasByName, TypeContract now, bool isByName, MemberPath path)
     {
         // JSON reads both forms. But the records keep theirs, also after the converter was added or removed.
         var hasNumbers = !wasByName || former.Marks.Contains(ContractMarks.RetiredNumbers);
@@ -142,7 +141,11 @@ internal sealed partial class ContractComparison
             CompareNumbers(former, now, path);
 
         // A smaller type is enough if it holds all values. But the binary format has another encoding without a sign.
-        return !hasNumbers || !IsBinary || FrameworkTypes.KindOf(former.Numbers) == FrameworkTypes.KindOf(now.Numbers);
+        if (hasNumbers && IsBinary && FrameworkTypes.KindOf(former.Numbers) != FrameworkTypes.KindOf(now.Numbers))
+        {
+            Break(path, $"was stored as an enum of {former.Numbers}, and is now one of {now.Numbers}, which has another encoding. "
+                + "Give the enum its former integer type again.");
+        }
     }
 
     private void CompareNames(TypeContract former, TypeContract now, MemberPath path)

@@ -120,7 +120,7 @@ internal sealed partial class ContractComparison
     private void Note(MemberPath path, string remark) => _found.Notes.Add($"{path} {remark}");
 
     private void BreakType(StoredType former, StoredType now, MemberPath path) =>
-        Break(path, $"was stored as {former}, and is now {now}, which fails or reads another value. {KeepType}");
+        Break(path, $"was stored as {former}, and is now {now}, which may fail or read another value. {KeepType}");
 
     /// <param name="isNamed">True within the name of a class that the records have, such as the <c>int</c> of a list.</param>
     private void Compare(StoredType former, StoredType now, MemberPath path, bool isNamed)
@@ -130,7 +130,8 @@ internal sealed partial class ContractComparison
             return;
         if (read.IsComputed)
         {
-            Break(path, "can no longer be set, so its stored value would not be read. Give it its setter again.");
+            Break(path, "can no longer be set, so its stored value would not be read. Give it a setter, or a parameter of the "
+                + "constructor with its name.");
             return;
         }
 
@@ -169,8 +170,9 @@ internal sealed partial class ContractComparison
             if (isNamed)
                 RequireName(former, now, path);
             if (former.Kind == TypeKind.Enum)
-                return TryCompareValues(former, stored.IsByName, now, read.IsByName, path);
-            CompareClasses(former, now, path);
+                CompareValues(former, stored.IsByName, now, read.IsByName, path);
+            else
+                CompareClasses(former, now, path);
             return true;
         }
 
@@ -192,6 +194,8 @@ internal sealed partial class ContractComparison
             return false;
         if (FrameworkTypes.Rounds(stored.Name, read.Name))
             Note(path, $"was stored as {stored}. As {read}, a large number is rounded.");
+        if ((stored.Name, read.Name) is ("DateTime", "DateTimeOffset"))
+            Note(path, "was stored as DateTime. A value without a Kind gets the offset of the silo's time zone. UTC stays UTC.");
         if (FrameworkTypes.LimitsRange(stored.Name, read.Name))
             Note(path, $"was stored as {stored}. As {read}, a record with NaN, infinity or a number beyond ±7.9e28 cannot be read.");
         return true;
@@ -232,7 +236,7 @@ internal sealed partial class ContractComparison
         {
             var named = NamesObjects ? candidates.Find(one => IsFoundBy(one, former.Name)) : null;
             if ((named ?? now).Kind == TypeKind.Abstract)
-                BreakType(former.Type, now.Type, path);
+                Break(path, $"can hold a stored {former.Type}, but its class is abstract now. Keep a class that can be created.");
             else
                 Pair(former, named ?? now, path, NamesObjects);
         }

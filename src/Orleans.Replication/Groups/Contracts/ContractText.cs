@@ -79,7 +79,7 @@ internal static class ContractText
                 if (words is [] or [['#', ..], ..])
                     continue;
                 if (words[0] is "<<<<<<<" or "=======" or ">>>>>>>" or "|||||||")
-                    throw new FormatException("It is the mark of a merge conflict. Keep the lines of both sides that are stored.");
+                    throw Conflict();
                 if (char.IsWhiteSpace(line[0]))
                     AddLine(open ?? throw new FormatException("It is indented, but follows no class."), words);
                 else
@@ -173,6 +173,9 @@ internal static class ContractText
         var type = new TypeContract(typeFormat, Word<TypeKind>(kind), StoredType.Parse(text));
         return set.TryAdd(type) ? type : throw Repeated();
     }
+
+    private static FormatException Conflict() =>
+        new("It is the mark of a merge conflict. Take the whole file from the branch that you deploy, and run the test again.");
 
     private static FormatException Repeated() => new("It repeats an earlier line. Keep only one of them.");
 
