@@ -62,9 +62,12 @@ internal sealed class ContractProbe(Assembly library, IServiceProvider services)
         return members.Count > 0 && !ids.Intersect(Find(json, "$ref").Select(reference => $"{reference.Value}")).Any();
     }
 
-    /// <summary>JSON fills an object that it cannot set, but skips a null. A contract runs no constructor, so it cannot see which.</summary>
+    /// <summary>
+    /// JSON fills an object that it cannot set. But it skips a null, a shared list, and a list that it has filled through a view.
+    /// A contract runs no constructor, so it cannot see which object a member has.
+    /// </summary>
     private static bool DependsOnInitialValue(StateClass state, string name) => Array.Exists(state.Members, member =>
-        member.Expand("@") == name && member.Kind is { Initial: "default", Type: [.., '?'] }
+        member.Expand("@") == name && member.Kind is { Initial: "default", Type: [.., '?'] } or { Name: "view" or "empty static list" }
         && (member.HasPrivateSetter || member.Setter == Setter.GetOnly));
 
     /// <returns>Null if the contract is right, or if this record cannot show that.</returns>

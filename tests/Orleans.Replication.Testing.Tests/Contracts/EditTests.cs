@@ -52,6 +52,7 @@ public sealed class EditTests(Builds builds) : IClassFixture<Builds>
     [InlineData(typeof(Edits.ChangedSubclass), "'After.Item(AfterSword).Gold' was", "'After.Item(AfterSword).Gold' was")]
     [InlineData(typeof(Edits.UnsignedEnum), "an enum of int, and is now one of byte", Safe)]
     [InlineData(typeof(Edits.AbstractClass), "its class is abstract now", "its class is abstract now")]
+    [InlineData(typeof(Edits.QueueWithoutSetter), Safe, "'After.Items' can no longer be set")]
     [InlineData(typeof(Edits.Endless), Safe, Safe)]
     public void Each_break_is_named_and_no_safe_edit(Type edit, string? binary, string? json)
     {

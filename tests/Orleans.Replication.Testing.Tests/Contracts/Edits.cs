@@ -778,6 +778,21 @@ internal static class Edits
         internal sealed record After(DateTimeOffset At);
     }
 
+    internal static class QueueWithoutSetter
+    {
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public Queue<int> Items { get; set; } = [];
+        }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(0)] public Queue<int> Items { get; } = [];
+        }
+    }
+
     internal static class Endless
     {
         [GenerateSerializer]

@@ -67,16 +67,31 @@ internal sealed class JsonContractReader(string format, JsonSerializerSettings s
     private static JsonConverter[] ConvertersOf(JsonSerializerSettings settings) =>
         [.. JsonSerializer.CreateDefault(settings).Converters.Where(one => JsonMember.IsOfApplication(one.GetType()))];
 
+    /// <summary>True if JSON may add stored members or items to an existing object. It cannot add to a queue, for example.</summary>
+    private static bool CanFill(Type type)
+    {
+        if (type.IsValueType || type.IsArray || type.Namespace is "System.Collections.Immutable" or "System.Collections.Frozen")
+            return false;
+        if (type.IsInterface || type == typeof(object) || JsonMember.IsOfApplication(type))
+            return true;
+        return !type.Name.StartsWith("ReadOnly", StringComparison.Ordinal) && Array.Exists(
+            type.GetInterfaces(), one => one.IsGenericType && one.GetGenericTypeDefinition() == typeof(ICollection<>));
+    }
+
     /// <summary>False for a getter whose value JSON writes, but neither sets nor fills.</summary>
     private bool IsRead(JsonProperty property, JsonObjectContract owner)
     {
         if (property.Writable || !property.Readable
             || JsonMember.Of(owner).FirstOrDefault(one => one.Property == property) is not { } member)
             return true;
-        if (member.IsParameter || (member.HasPrivateSetter && _ownResolver is null && _probe.CanSet(member)))
+
+        // A parameter may have the declared name of a member whose stored name differs.
+        var isParameter = member.IsParameter
+            || (JsonMember.UsesParameters(owner) && owner.CreatorParameters.GetClosestMatchProperty(property.UnderlyingName!) is not null);
+        if (isParameter || (member.HasPrivateSetter && _ownResolver is null && _probe.CanSet(member)))
             return true;
-        var type = member.Type;
-        var isFixed = type.IsValueType || type.IsArray || type == typeof(string) || type.Namespace == "System.Collections.Immutable";
+        var isReplaced = (property.ObjectCreationHandling ?? settings.ObjectCreationHandling) == ObjectCreationHandling.Replace;
+        var isFixed = isReplaced || !CanFill(member.Type);
         if (isFixed || member.IsPlain)
             return !isFixed;
 
