@@ -33,7 +33,8 @@ public sealed partial class InternalsAccessTests
         "ObjectJson.cs: StoredMembers.Own", "ObjectJson.cs: GetField", "ObjectJson.cs: GetProperty",
         "StateMethod.cs: NonPublic", "Immutability.cs: StoredMembers.Own",
         "JsonProbe.cs: GetType", "JsonMember.cs: GetMember", "JsonMember.cs: StoredMembers.Own",
-        "DeclaredContracts.cs: NonPublic", // Whether a grain overrides a protected method.
+        // Whether a grain overrides a protected method.
+        "DeclaredContracts.cs: NonPublic",
         // Our own generic methods.
         "ReplicatedStateAttributeMapper.cs: GetMethod", "ReplicatedStateAttributeMapper.cs: "
         + "NonPublic", "StateStream.cs: NonPublic",
