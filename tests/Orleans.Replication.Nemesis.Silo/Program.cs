@@ -16,7 +16,8 @@ using Orleans.Replication.Nemesis.Silo.Providers;
 using Orleans.Replication.Nemesis.Silo.Storage;
 
 // One silo with one job, which it begins when it serves and reports on, a line of JSON for each event, on its standard output:
-//   --job lock|election|activations|ordinary|first-call|calls|providers|members|mesh|storage --name NAME --silo-port N --gateway-port N --lease SECONDS, Orleans:Replication:… for the replica,
+//   --job lock|election|activations|ordinary|first-call|calls|providers|members|mesh|storage
+//   --name NAME --silo-port N --gateway-port N --lease SECONDS, Orleans:Replication:… for the replica,
 //   --transport libp2p for Orleans' connections over libp2p, --missed-probes N before a silo is suspected,
 //   --seed ADDRESS for a silo without a replica, --grain N for the job first-call,
 //   --pause-ms N for the job mesh, and --http N --storage GROUP --address IP --grains true --leased true --money true for the job storage.

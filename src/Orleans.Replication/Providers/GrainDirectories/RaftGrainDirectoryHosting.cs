@@ -17,7 +17,10 @@ namespace Orleans.Hosting;
 
 public static partial class RaftReplicationExtensions
 {
-    /// <summary>Stores the default grain directory in a Raft group. Grains without a <see cref="GrainDirectoryAttribute"/> use it. Each activation then waits for one round trip to the group, or for more if its state is in another group.</summary>
+    /// <summary>
+    /// Stores the default grain directory in a Raft group. Grains without a <see cref="GrainDirectoryAttribute"/> use it.
+    /// Each activation then waits for one round trip to the group, or for more if its state is in another group.
+    /// </summary>
     /// <remarks>Use it in a new cluster, or stop all silos to switch. A rolling switch activates grains twice.</remarks>
     /// <param name="builder">The silo.</param>
     /// <param name="configureOptions">Configures the options; null for the defaults.</param>
