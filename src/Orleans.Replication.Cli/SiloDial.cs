@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using Microsoft.AspNetCore.Connections;
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Libp2p;
@@ -25,7 +26,7 @@ internal static class SiloDial
 {
     private const string Remedy =
         "Check that the silo runs, and that --at has the address in its log line 'Peer … listens on …', not its HTTP or Orleans port. "
-        + "If it is down or hangs, name another silo, or several with commas. On a busy machine, raise --timeout. "
+        + "If it is down or hangs, name another silo, or several with commas. "
         + "A single silo answers this tool only on its own machine, and on port 4001 only if it has an AdminToken and the port is free. "
         + "To choose the address, set Orleans:Replication:ListenAddresses, for example to /ip4/127.0.0.1/tcp/4002.";
 
@@ -83,6 +84,7 @@ internal static class SiloDial
 
         // They become one line, because the data commands escape each line break in an error.
         var problems = new List<string>();
+        var started = Stopwatch.GetTimestamp();
         foreach (var address in at.Addresses.Select(text => Multiaddr.Parse(text)))
         {
             if (await TryAsync(host, address, timeout, cancellationToken).ConfigureAwait(false) is not { } problem)
@@ -91,7 +93,7 @@ internal static class SiloDial
         }
 
         if (at.Names.Count == 0)
-            throw new AdminException(ExitCodes.Unavailable, string.Join(' ', problems.Append(Remedy)));
+            throw new AdminException(ExitCodes.Unavailable, string.Join(' ', problems.Append(RemedyAfter(started, timeout))));
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         deadline.CancelAfter(timeout);
         var search = new SiloSearch(at.Names, token, timeout, TimeProvider.System);
@@ -101,7 +103,7 @@ internal static class SiloDial
         {
             problems.Add($"The silo at {string.Join(", ", at.Names.Select(SiloSeeds.Show))} "
                 + $"{(result.IsRefused ? "does not know this token" : "cannot be reached")}. Nothing was requested. {result.Problem}");
-            problems.Add(result.IsRefused ? TokenRemedy : Remedy);
+            problems.Add(result.IsRefused ? TokenRemedy : RemedyAfter(started, timeout));
             throw new AdminException(result.IsRefused ? ExitCodes.NotDone : ExitCodes.Unavailable, string.Join(' ', problems));
         }
 
@@ -109,6 +111,11 @@ internal static class SiloDial
         host.AddressBook.Add(peer, Multiaddr.Parse(silo.Address));
         return peer;
     }
+
+    /// <summary>A longer time limit does not help against a failure that came well before it, such as a refused connection.</summary>
+    private static string RemedyAfter(long started, TimeSpan timeout) => Stopwatch.GetElapsedTime(started) < timeout * 0.9
+        ? Remedy
+        : $"The tool has waited {timeout.TotalSeconds:0.###} s. On a busy machine, raise --timeout. {Remedy}";
 
     /// <returns>The problem; null after a success.</returns>
     private static async Task<string?> TryAsync(Libp2pHost host, Multiaddr at, TimeSpan timeout, CancellationToken cancellationToken)

@@ -43,6 +43,7 @@ internal sealed class StateHistoryCommand : DataCommand
         Arguments.Add(_name);
         foreach (var option in (Option[])[_from, _since, _until, _history, Provider, Scratch])
             Options.Add(option);
+        DescribeDecodingTimeout();
     }
 
     protected override bool OnlyPrints => true;

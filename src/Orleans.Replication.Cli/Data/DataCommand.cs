@@ -25,6 +25,10 @@ internal abstract class DataCommand : RemoteCommand
         HelpName = "DIR",
     };
 
+    /// <summary>For a command that has a <see cref="DecodingSilo"/>: adds its default to the help of <c>--timeout</c>.</summary>
+    protected void DescribeDecodingTimeout() => Options.First(option => option.Name == "--timeout").Description +=
+        $" With --from, where the silo only decodes binary values: {DecodingSilo.DefaultTimeout.TotalSeconds}.";
+
     protected static void Note(ParseResult arguments, string text) =>
         arguments.InvocationConfiguration.Error.WriteLine(DataFiles.Printable(text));
 

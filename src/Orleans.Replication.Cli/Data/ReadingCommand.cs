@@ -24,6 +24,7 @@ internal abstract class ReadingCommand : DataCommand
     {
         foreach (var option in (Option[])[Provider, .. hasFilter ? (Option[])[_type, _prefix, _name] : [], _from, Scratch])
             Options.Add(option);
+        DescribeDecodingTimeout();
     }
 
     /// <summary>Writes the lines of a request.</summary>
