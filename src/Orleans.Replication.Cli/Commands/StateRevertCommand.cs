@@ -175,9 +175,16 @@ internal sealed class StateRevertCommand : DataCommand
 
     private static string Describe(RevertPlan plan, BackupArchive first, BackupArchive second)
     {
+        var period = $"Between {first.Manifest!.Created:u} and {second.Manifest!.Created:u}";
+        if (plan.IsEmpty)
+        {
+            return $"{period}: no selected entry differs, so this revert repairs nothing. If both backups have the damage, "
+                + "take an earlier time for --to. If neither has it, take a later time for --bad. "
+                + "'state history GRAIN --from FOLDER --since 1d' shows when a damaged grain has changed.";
+        }
+
         var examples = plan.ReadAll().Where(one => one.Writes).Take(MaxExamples).Select(one => one.Entry.Id).ToList();
-        return $"Between {first.Manifest!.Created:u} and {second.Manifest!.Created:u}: "
-            + $"{plan[RevertStep.PutBack]:N0} entries to put back, and {plan[RevertStep.Delete]:N0} to delete."
+        return $"{period}: {plan[RevertStep.PutBack]:N0} entries to put back, and {plan[RevertStep.Delete]:N0} to delete."
             + (plan[RevertStep.Done] > 0 ? $" {plan[RevertStep.Done]:N0} have their former value already." : "")
             + (examples.Count > 0 ? $" For example: {string.Join("; ", examples)}." : "");
     }

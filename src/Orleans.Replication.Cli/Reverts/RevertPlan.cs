@@ -47,6 +47,9 @@ internal sealed class RevertPlan(string? scratch) : IDisposable
     /// <summary>The number of grains that <see cref="FindSplitGrains"/> has returned.</summary>
     public int SplitGrains => _split.Count;
 
+    /// <summary>True if no selected entry differs between the backups.</summary>
+    public bool IsEmpty => _length == 0;
+
     /// <summary>The number of entries with a step.</summary>
     public long this[RevertStep step] => _counts[(int)step];
 
