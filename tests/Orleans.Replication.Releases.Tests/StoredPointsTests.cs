@@ -1,6 +1,7 @@
 using System.Formats.Tar;
 using System.IO.Compression;
 using System.Text.Json.Nodes;
+using System.Text.RegularExpressions;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Backups;
 using Orleans.Replication.Releases.Tests.Data;
@@ -71,8 +72,8 @@ public sealed class StoredPointsTests : IDisposable
         foreach (var entry in entries.Select(line => line.Split('\t')))
         {
             var text = await Tool.SucceedAsync("state", "history", entry[0], "--from", Folder, "--scratch", scratch);
-            var values = text.Split('\n').Select(line => line.Split('\t')).Where(line => line.ElementAtOrDefault(3) == entry[2]);
-            Assert.True(values.Count() == 3 && values.DistinctBy(line => line[4]).Count() == 3, text);
+            var changes = Regex.Matches(text, $@"\t{Regex.Escape(entry[2])}\t(.*(\n  .*)*)").Select(match => match.Groups[1].Value);
+            Assert.True(changes.Count() == 3 && changes.Distinct().Count() == 3, text);
         }
 
         Assert.Empty(Directory.GetFileSystemEntries(scratch));

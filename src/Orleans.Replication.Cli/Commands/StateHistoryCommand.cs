@@ -34,9 +34,10 @@ internal sealed class StateHistoryCommand : DataCommand
     public StateHistoryCommand() : base(
         "history",
         """
-        Prints each recovery point at which an entry of a grain differs from the point before, with its time and value.
+        Prints each recovery point at which an entry of a grain differs from the point before, and the members that differ.
 
-        Needs a silo only to show binary values as JSON. A collection shows its size. Exit code 3 means a gap.
+        Long values are cut; --json has them whole. A collection shows its size. Exit code 3 means a gap.
+        Needs a silo only to show binary values as JSON.
         """)
     {
         Arguments.Add(_grain);

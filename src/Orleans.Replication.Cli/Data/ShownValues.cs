@@ -8,7 +8,10 @@ namespace Orleans.Replication.Cli;
 /// <summary>Turns entries of backups into one JSON value each, for people to read.</summary>
 internal sealed class ShownValues : IDisposable
 {
-    private static readonly JsonSerializerOptions OneLine = new() { Encoder = LineWriter.Writing.Encoder, MaxDepth = 1100 };
+    /// <summary>The only member of a value that has no JSON.</summary>
+    public const string BytesMember = "base64";
+
+    public static readonly JsonSerializerOptions OneLine = new() { Encoder = LineWriter.Writing.Encoder, MaxDepth = 1100 };
 
     private readonly MemoryStream _text = new();
     private readonly DecodedLines _decoded;
@@ -71,6 +74,6 @@ internal sealed class ShownValues : IDisposable
             }
         }
 
-        return new JsonObject { ["base64"] = Convert.ToBase64String((line.Bytes ?? line.Json).Span) };
+        return new JsonObject { [BytesMember] = Convert.ToBase64String((line.Bytes ?? line.Json).Span) };
     }
 }

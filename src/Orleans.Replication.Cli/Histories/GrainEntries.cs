@@ -1,4 +1,5 @@
 using System.Runtime.CompilerServices;
+using System.Text.Json.Nodes;
 using Google.Protobuf;
 using Orleans.Replication.Data;
 using Orleans.Replication.Groups;
@@ -14,6 +15,9 @@ internal sealed record SeenEntry(EntryRecord Head, ByteString Digest)
 {
     /// <summary>True for a collection or a journal. The parts of a transactional state are its few values.</summary>
     public bool IsCollection => Head.Layout is { HasParts: true, Kind: not DataNames.Transactions };
+
+    /// <summary>The value for people. Null for a collection, and until <see cref="GrainHistory"/> has decoded it.</summary>
+    public JsonNode? Value { get; set; }
 }
 
 /// <summary>Reads the entries of one grain at a point. The cost does not grow with the size of a collection.</summary>

@@ -1,7 +1,7 @@
-using System.Text.Json.Nodes;
 using Orleans.Replication.Data;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Raft.Backups;
+using Orleans.Runtime;
 
 namespace Orleans.Replication.Cli;
 
@@ -10,6 +10,8 @@ namespace Orleans.Replication.Cli;
 /// <param name="filter">Has only a provider and a name.</param>
 internal sealed class GrainHistory(string grain, StateFilter filter, ShownValues values, Report report)
 {
+    private const int MaxValueCharacters = 160;
+
     private Dictionary<EntryId, SeenEntry> _entries = [];
 
     /// <summary>The points that were read.</summary>
@@ -20,6 +22,9 @@ internal sealed class GrainHistory(string grain, StateFilter filter, ShownValues
 
     /// <summary>The providers at the last of them.</summary>
     public DataMap? Map { get; private set; }
+
+    /// <summary>The grain id, as the catalog of that point splits it.</summary>
+    public GrainId? Grain { get; private set; }
 
     /// <exception cref="InvalidDataException">A file is damaged. Nothing was printed.</exception>
     /// <exception cref="ArgumentException">The grain id is invalid.</exception>
@@ -35,23 +40,57 @@ internal sealed class GrainHistory(string grain, StateFilter filter, ShownValues
         {
             var before = _entries.GetValueOrDefault(entry);
             if (before?.Digest == seen.Digest)
+            {
+                seen.Value = before.Value;
                 continue;
+            }
+
             var records = source.RecordsOf(seen.Head, cancellationToken);
-            var value = seen.IsCollection
+            seen.Value = seen.IsCollection
                 ? null
                 : await values.ShowAsync(reader, records, cancellationToken).ConfigureAwait(false);
-            Print(file, Points.Count == 0 ? "first" : before is null ? "created" : "changed", entry, seen, value);
+            Print(file, Points.Count == 0 ? "first" : before is null ? "created" : "changed", entry, before, seen);
         }
 
         foreach (var entry in _entries.Keys.Except(entries.Keys))
-            Print(file, "deleted", entry, seen: null, value: null);
+            Print(file, "deleted", entry, _entries[entry], seen: null);
         _entries = entries;
         Points.Add(file);
         HasEntries |= entries.Count > 0;
         Map = reader.Map;
+        Grain = id;
     }
 
-    private void Print(PointFile file, string change, EntryId entry, SeenEntry? seen, JsonNode? value)
+    /// <summary>Returns the last column of a change, and the lines under it.</summary>
+    private static (string Summary, List<string> Details) Describe(SeenEntry? before, SeenEntry? seen)
+    {
+        if (seen is null)
+            return ("none", [$"was: {Summarize(before!)}"]);
+        if (before is null || seen.IsCollection)
+            return (Summarize(seen), []);
+
+        var differences = new ValueDifferences(before.Value, seen.Value);
+        var lines = differences.Lines;
+        if (differences.Count > lines.Count)
+            lines.Add($"and {differences.Count - lines.Count:N0} more. --json has the whole values.");
+        var summary = differences.Count switch
+        {
+            0 => "other bytes, but no member differs",
+            1 => "1 difference",
+            var count => $"{count:N0} differences",
+        };
+        return (summary, lines);
+    }
+
+    private static string Summarize(SeenEntry seen) => seen.Head.Layout.CountItems(seen.Head.Record.Value) switch
+    {
+        1 => "1 item",
+        { } items => $"{items:N0} items",
+        _ when seen.IsCollection => $"{seen.Head.Layout.SizeOf(seen.Head.Record):N0} bytes",
+        _ => ValueText.Of(ValueTree.Of(seen.Value), MaxValueCharacters),
+    };
+
+    private void Print(PointFile file, string change, EntryId entry, SeenEntry? before, SeenEntry? seen)
     {
         var items = seen?.Head.Layout.CountItems(seen.Head.Record.Value);
         var line = new
@@ -64,22 +103,21 @@ internal sealed class GrainHistory(string grain, StateFilter filter, ShownValues
             entry.Name,
             entry.Provider,
             Etag = seen is null ? null : VersionETag.Format(seen.Head.Record.Version),
-            Value = value,
+            seen?.Value,
             Items = items,
             Bytes = seen is { IsCollection: true } && items is null ? seen.Head.Layout.SizeOf(seen.Head.Record) : default(long?),
         };
-        report.WriteLine(line, () => string.Join(
-            '\t',
-            line.Time,
-            line.After is null ? change : $"{change} after {line.After}",
-            ListedText.Of(entry.Name),
-            DataFiles.Printable(entry.Provider),
-            line switch
-            {
-                { Items: 1 } => "1 item",
-                { Items: not null } => $"{items:N0} items",
-                { Bytes: not null } => $"{line.Bytes:N0} bytes",
-                _ => ShownValues.Format(value),
-            }));
+        report.WriteLine(line, () =>
+        {
+            var (summary, details) = Describe(before, seen);
+            var head = string.Join(
+                '\t',
+                line.Time,
+                line.After is null ? change : $"{change} after {line.After}",
+                ListedText.Of(entry.Name),
+                DataFiles.Printable(entry.Provider),
+                summary);
+            return string.Join($"{Environment.NewLine}  ", details.Prepend(head));
+        });
     }
 }

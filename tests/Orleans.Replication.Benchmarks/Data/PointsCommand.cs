@@ -71,7 +71,7 @@ internal sealed class PointsCommand : Command
         var values = 0;
         var step = await cluster.MeasureAsync("history", 0, () => cluster.RunToolAsync(
             ["state", "history", $"{DataCommand.GrainType}/1", "--from", store, "--until", PointFolder.Show(point.Time)],
-            _ => values++, cancellationToken));
+            line => values += line.StartsWith(' ') ? 0 : 1, cancellationToken));
         return values == 3 ? step : throw new InvalidOperationException($"The history has {values} values of three imports.");
     }
 

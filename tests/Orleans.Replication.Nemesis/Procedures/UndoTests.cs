@@ -46,7 +46,7 @@ public sealed class UndoTests : IAsyncLifetime
         await AwaitPointAsync();
 
         var history = await Manual.RunAsync("state history", Folder);
-        var damage = history.Split('\n').Single(line => line.Contains("\"Balance\":5}", StringComparison.Ordinal));
+        var damage = history.Split('\n').TakeWhile(line => line.Trim() != "Balance: 150 -> 5").Last(line => line.Contains('\t'));
         var deployed = damage.Split('\t')[1].Split(' ')[^1];
         await Manual.RunAsync("points", Folder);
         await Manual.RunAsync("merge .* good", Folder, ("2030-01-31T14:02:20.417Z", deployed));

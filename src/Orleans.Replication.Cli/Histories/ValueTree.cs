@@ -1,0 +1,138 @@
+using System.IO.Hashing;
+using System.Runtime.InteropServices;
+using System.Text.Json;
+using System.Text.Json.Nodes;
+
+namespace Orleans.Replication.Cli;
+
+internal enum ValueShape
+{
+    /// <summary>A number, true, false, null, or a reference that cannot be followed.</summary>
+    Literal,
+    Text,
+    List,
+
+    /// <summary>An object or a dictionary.</summary>
+    Members,
+}
+
+/// <summary>
+/// A JSON value as its grain sees it: without the <c>$id</c>, <c>$type</c>, <c>$values</c> and <c>$ref</c> of Orleans' serializer.
+/// An object with several references is one node. There are no cycles.
+/// </summary>
+internal sealed class ValueTree
+{
+    private ValueTree(ValueShape shape, string text, string? type, ValueTree[] children, string[] names)
+    {
+        Shape = shape;
+        Text = text;
+        Type = type;
+        Children = children;
+        Names = names;
+        Hash = HashOf(type, HashOf(text, (ulong)shape));
+
+        // The order of members does not count, so their hashes are added.
+        var start = Hash;
+        foreach (var (index, child) in children.Index())
+        {
+            Hash = shape == ValueShape.List
+                ? Mix(child.Hash, Hash)
+                : unchecked(Hash + Mix(child.Hash, HashOf(names[index], start)));
+        }
+    }
+
+    public ValueShape Shape { get; }
+
+    /// <summary>Of a literal or a text. It is not escaped.</summary>
+    public string Text { get; }
+
+    /// <summary>The <c>$type</c>; null if the value has none.</summary>
+    public string? Type { get; }
+
+    /// <summary>The items, or the values of the members.</summary>
+    public ValueTree[] Children { get; }
+
+    /// <summary>The name of each member. No name occurs twice.</summary>
+    public string[] Names { get; }
+
+    /// <summary>Equal for equal values.</summary>
+    public ulong Hash { get; }
+
+    /// <summary>True for the bytes that <see cref="ShownValues"/> returns in place of a value without JSON.</summary>
+    public bool IsBinary => Names is [ShownValues.BytesMember];
+
+    public static ValueTree Of(JsonNode? value)
+    {
+        // A node throws if a name occurs twice, as in a dictionary with the key "$id". A document does not.
+        using var document = JsonSerializer.SerializeToDocument(value, ShownValues.OneLine);
+        return new Reader().Read(document.RootElement, depth: 0);
+    }
+
+    public static ValueTree OfText(string text) => new(ValueShape.Text, text, type: null, [], []);
+
+    public static ValueTree OfItems(ValueTree[] items) => new(ValueShape.List, "", type: null, items, []);
+
+    private static ValueTree OfLiteral(string text) => new(ValueShape.Literal, text, type: null, [], []);
+
+    private static ulong HashOf(string? text, ulong seed) =>
+        XxHash3.HashToUInt64(MemoryMarshal.AsBytes(text.AsSpan()), unchecked((long)seed));
+
+    private static ulong Mix(ulong hash, ulong seed) =>
+        XxHash3.HashToUInt64(MemoryMarshal.AsBytes(new ReadOnlySpan<ulong>(in hash)), unchecked((long)seed));
+
+    /// <summary>Follows references. Their numbers say nothing: one new object changes all that come after it.</summary>
+    private sealed class Reader
+    {
+        private readonly Dictionary<string, ValueTree> _complete = [];
+        private readonly Dictionary<string, int> _depths = [];
+
+        public ValueTree Read(JsonElement value, int depth) => value.ValueKind switch
+        {
+            JsonValueKind.Object => ReadObject(value, depth),
+            JsonValueKind.Array => OfItems([.. value.EnumerateArray().Select(item => Read(item, depth + 1))]),
+            JsonValueKind.String => OfText(value.GetString()!),
+            _ => OfLiteral(value.GetRawText()),
+        };
+
+        private ValueTree ReadObject(JsonElement value, int depth)
+        {
+            string? id = null;
+            string? type = null;
+            OrderedDictionary<string, JsonElement> members = [];
+            foreach (var member in value.EnumerateObject())
+            {
+                // Metadata comes first. After that, the same names are keys of a dictionary.
+                var mayBeMetadata = members.Count == 0 && member.Value.ValueKind == JsonValueKind.String;
+                if (mayBeMetadata && id is null && type is null && member.NameEquals("$id"u8))
+                    id = member.Value.GetString();
+                else if (mayBeMetadata && type is null && member.NameEquals("$type"u8))
+                    type = member.Value.GetString();
+                else
+                    members[member.Name] = member.Value;
+            }
+
+            if (id is not null)
+                _depths[id] = depth;
+            var read = ReadMembers(members, type, depth);
+            if (id is not null)
+                _complete[id] = read;
+            return read;
+        }
+
+        private ValueTree ReadMembers(OrderedDictionary<string, JsonElement> members, string? type, int depth)
+        {
+            if (members.Count == 1 && members.GetAt(0) is var (name, only))
+            {
+                if (name is "$values" or "$value")
+                    return Read(only, depth);
+                if (name == "$ref" && only.ValueKind == JsonValueKind.String && Follow(only.GetString()!, depth) is { } target)
+                    return target;
+            }
+
+            return new(ValueShape.Members, "", type, [.. members.Values.Select(one => Read(one, depth + 1))], [.. members.Keys]);
+        }
+
+        private ValueTree? Follow(string id, int depth) => _complete.GetValueOrDefault(id)
+            ?? (_depths.TryGetValue(id, out var outer) ? OfLiteral($"(the object {depth - outer} level(s) up)") : null);
+    }
+}
