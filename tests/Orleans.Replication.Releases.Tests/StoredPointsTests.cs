@@ -79,8 +79,30 @@ public sealed class StoredPointsTests : IDisposable
         Assert.Empty(Directory.GetFileSystemEntries(scratch));
     }
 
+    [Fact]
+    public async Task A_history_shows_the_changed_members_to_people_and_whole_values_to_scripts()
+    {
+        await UnpackAsync();
+        string[] history = ["state", "history", $"digits/{Key}", "--from", Folder];
+
+        var text = await Tool.SucceedAsync(history);
+        var last = JsonNode.Parse((await Tool.SucceedAsync([.. history, "--json"])).Split('\n').Last(line => line.StartsWith('{')))!;
+
+        Assert.Contains("\ttext\tstorage/plain\t{\"Text\":\"1\"}\n", text, StringComparison.Ordinal);
+        Assert.Contains(
+            $"{last["time"]}\tchanged after {last["after"]}\ttext\tstorage/plain\t1 difference\n  Text: \"12\" -> \"123\"\n",
+            text,
+            StringComparison.Ordinal);
+        Assert.Equal(
+            ["time", "point", "change", "after", "grain", "name", "provider", "etag", "value", "items", "bytes"],
+            last.AsObject().Select(field => field.Key));
+        Assert.Equal(["$id", "$type", "Text"], last["value"]!.AsObject().Select(member => member.Key));
+    }
+
     [Theory]
     [InlineData("digits/nobody", 1, "has no such entry")]
+    [InlineData("DigitsGrain/points", 1, "The nearest known type is 'digits'.")]
+    [InlineData("digits/points txt", 1, "The nearest known name is 'text'.")]
     [InlineData("digits", 2, "not a grain id")]
     [InlineData("digits/points --provider mistyped", 2, "There is no provider")]
     [InlineData("digits/points --since 1h --until 2h", 2, "after --until")]

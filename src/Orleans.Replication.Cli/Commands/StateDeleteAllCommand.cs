@@ -32,6 +32,7 @@ internal sealed class StateDeleteAllCommand : DataCommand
         var total = reply.DeleteAll.Providers.Sum(SizeOf);
         foreach (var line in Describe(request, reply.DeleteAll, total))
             Note(arguments, line);
+        NoteAdvice(arguments, reply.Advice);
         if (total > 0)
         {
             if (!arguments.GetValue(_yes))

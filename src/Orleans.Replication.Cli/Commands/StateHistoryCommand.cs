@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Diagnostics;
+using Orleans.Replication.Data;
 using Orleans.Replication.Raft.Backups;
 
 namespace Orleans.Replication.Cli;
@@ -88,7 +89,7 @@ internal sealed class StateHistoryCommand : DataCommand
 
         foreach (var gap in period.FindOtherGaps())
             NoteGap(gap);
-        Finish(history, period, arguments);
+        Finish(history, period, filter, arguments);
         OtherPoints.Warn(arguments.InvocationConfiguration.Error, folder, period.Files[^1], arguments.GetValue(_history));
         return gaps.Count > 0 ? ExitCodes.Damaged : history.HasEntries ? ExitCodes.Done : ExitCodes.NotDone;
 
@@ -103,7 +104,7 @@ internal sealed class StateHistoryCommand : DataCommand
         AdminClient client, ParseResult arguments, Report report, CancellationToken cancellationToken) =>
         throw new UnreachableException("The command connects only to decode values.");
 
-    private void Finish(GrainHistory history, PointPeriod period, ParseResult arguments)
+    private void Finish(GrainHistory history, PointPeriod period, StateFilter filter, ParseResult arguments)
     {
         if (history.Points.Count > 0)
         {
@@ -119,5 +120,6 @@ internal sealed class StateHistoryCommand : DataCommand
             throw new ArgumentException(map.Unknown(provider));
         Note(arguments, $"{arguments.GetValue(_grain)} has no such entry at these points. 'state list' shows the grain ids. "
             + "Orleans prints integer keys in hexadecimal.");
+        NoteAdvice(arguments, NameAdvice.For(map, filter, history.Grain));
     }
 }

@@ -98,7 +98,7 @@ internal sealed class StateRevertCommand : DataCommand
         await CheckAsync(async () =>
         {
             await run.PlanAsync(differences, cancellationToken).ConfigureAwait(false);
-            RequireSelected(differences);
+            RequireSelected(differences, bad.Map, grain);
             foreach (var (entry, step, _) in plan.ReadAll())
                 await ListAsync(entry.Id, step).ConfigureAwait(false);
             await run.CheckAsync(cancellationToken).ConfigureAwait(false);
@@ -129,13 +129,15 @@ internal sealed class StateRevertCommand : DataCommand
     }
 
     /// <summary>A mistyped one of several types would leave one side of each transfer.</summary>
-    private static void RequireSelected(List<BackupDifference> differences)
+    private static void RequireSelected(List<BackupDifference> differences, DataMap map, GrainId? grain)
     {
         if (differences.Find(difference => !difference.HasSelected) is not { } empty)
             return;
         var type = differences.Count > 1 ? $" with --type {empty.Filter.GrainType}" : "";
+        var advice = NameAdvice.For(map, empty.Filter, grain);
         throw new ArgumentException(
-            $"Neither backup has an entry that fits the selection{type}. 'state list --from BACKUP' shows the names.");
+            $"Neither backup has an entry that fits the selection{type}. "
+            + (advice.Length > 0 ? advice : "'state list --from BACKUP' shows the names."));
     }
 
     private static Option<FileInfo> BackupOption(string name, string description) =>

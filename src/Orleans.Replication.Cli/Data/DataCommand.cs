@@ -32,6 +32,13 @@ internal abstract class DataCommand : RemoteCommand
     protected static void Note(ParseResult arguments, string text) =>
         arguments.InvocationConfiguration.Error.WriteLine(DataFiles.Printable(text));
 
+    /// <summary>Prints the nearest known names, if there are any. A silo of an earlier release sends none.</summary>
+    protected static void NoteAdvice(ParseResult arguments, string advice)
+    {
+        if (advice.Length > 0)
+            Note(arguments, advice);
+    }
+
     /// <returns>0 for <c>none</c>.</returns>
     protected static long ParseETag(string text) => text == "none" ? 0
         : VersionETag.TryParse(text, out var version) && version > 0 ? version

@@ -29,6 +29,9 @@ internal sealed class ImportRun(AdminClient client, ImportFile file, ImportReque
 
     public CountedEntries Untyped { get; } = new();
 
+    /// <summary>The nearest known names for the first of the <see cref="Untyped"/> entries; may be empty.</summary>
+    public string Advice { get; private set; } = "";
+
     public CountedEntries Doubtful { get; } = new();
 
     public CountedEntries Ambiguous { get; } = new();
@@ -125,6 +128,8 @@ internal sealed class ImportRun(AdminClient client, ImportFile file, ImportReque
         (ResumeLine, Entries, _skipsEntry) =
             (batch.ResumeLine, Entries + batch.Entries, template.Writes && Last.Import.SkipsRest);
         Add(Existing, Last.Import.Existing);
+        if (Untyped.Count == 0)
+            Advice = Last.Advice;
         Add(Untyped, Last.Import.Untyped);
         Add(Doubtful, Last.Import.Doubtful);
         Add(Ambiguous, Last.Import.Ambiguous);

@@ -20,6 +20,8 @@ internal abstract class ReadingCommand : DataCommand
     private readonly Option<string?> _name = DataFiles.VerbatimOption(
         "--name", "NAME", "Only states and reminders with this name.");
 
+    private string _advice = "";
+
     protected ReadingCommand(string name, string description, bool hasFilter) : base(name, description)
     {
         foreach (var option in (Option[])[Provider, .. hasFilter ? (Option[])[_type, _prefix, _name] : [], _from, Scratch])
@@ -36,8 +38,19 @@ internal abstract class ReadingCommand : DataCommand
 
     protected sealed override async Task<int> RunAsync(ParseResult arguments, Report report, CancellationToken cancellationToken)
     {
-        if (arguments.GetValue(_from) is not { } file)
-            return await base.RunAsync(arguments, report, cancellationToken).ConfigureAwait(false);
+        var exitCode = arguments.GetValue(_from) is { } file
+            ? await ReadBackupAsync(file, arguments, report, cancellationToken).ConfigureAwait(false)
+            : await base.RunAsync(arguments, report, cancellationToken).ConfigureAwait(false);
+
+        // For a script, an empty result is an ordinary one.
+        if (exitCode != ExitCodes.Done || !arguments.GetValue<bool>("--json"))
+            NoteAdvice(arguments, _advice);
+        return exitCode;
+    }
+
+    private async Task<int> ReadBackupAsync(
+        FileInfo file, ParseResult arguments, Report report, CancellationToken cancellationToken)
+    {
         if (Directory.Exists(file.FullName))
             throw new ArgumentException($"--from is the folder '{file.FullName}'. Name one backup file.");
         var archive = await BackupArchive.OpenAsync(file.FullName, cancellationToken).ConfigureAwait(false);
@@ -59,6 +72,7 @@ internal abstract class ReadingCommand : DataCommand
                 .ConfigureAwait(false);
             await decoded.FlushAsync(cancellationToken).ConfigureAwait(false);
             NoteUncertain(arguments, request, entries, export.UncertainRows);
+            _advice = export.Advice;
             return entries;
         }
     }
@@ -72,6 +86,7 @@ internal abstract class ReadingCommand : DataCommand
                 var reply = await client.AskDataAsync(new() { Read = request }, backlog, cancellationToken).ConfigureAwait(false);
                 await backlog.FlushAsync(cancellationToken).ConfigureAwait(false);
                 NoteUncertain(arguments, request, reply.Entries, reply.UncertainRows);
+                _advice = reply.Advice;
                 return reply.Entries;
             },
             arguments,

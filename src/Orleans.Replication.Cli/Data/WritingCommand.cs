@@ -90,6 +90,7 @@ internal abstract class WritingCommand : DataCommand
         {
             Note(arguments, $"Entries whose values were not checked, because no grain class on the silo declares them: {untyped.Count:N0}. "
                 + $"The first is in line {untyped.FirstLine}: {untyped.First}.");
+            NoteAdvice(arguments, check.Advice);
         }
     }
 }

@@ -65,7 +65,8 @@ internal sealed partial class DataRequests(
                     var writing = request.Read is null
                         ? export.DecodeAsync(read, destination, cancellationToken)
                         : export.WriteAsync(read, destination, cancellationToken);
-                    return new() { Entries = await writing.ConfigureAwait(false), UncertainRows = export.UncertainRows };
+                    var entries = await writing.ConfigureAwait(false);
+                    return new() { Entries = entries, UncertainRows = export.UncertainRows, Advice = export.Advice };
                 }
 
             case DataRequest.KindOneofCase.Import or DataRequest.KindOneofCase.ImportUnchanged:
@@ -123,6 +124,8 @@ internal sealed partial class DataRequests(
         if (request.Writes && written < entries.Count)
             call.Summary = $"{written} written of {call.Summary}";
         (reply.Import.Ambiguous, reply.MayBeActive) = (decoder.Ambiguous, changes.MayBeActive);
+        if (!request.Writes && entries.Find(entry => entry.IsUntyped) is { } untyped)
+            reply.Advice = NameAdvice.For(reader.Map, untyped.Id);
         if (request is { Writes: true, HasEtag: true } && entries is [{ Head: not null } put])
         {
             LogChanged(call.Peer, "replaced", put.Id);
@@ -177,7 +180,9 @@ internal sealed partial class DataRequests(
         {
             var all = string.Join(", and ", found.Take(10).Select(one => one.Entry));
             throw found.Count == 0
-                ? new RpcException(FailureKind.Rejected, $"{grain} has no such state. Nothing was deleted.")
+                ? new RpcException(
+                    FailureKind.Rejected,
+                    $"{grain} has no such state. Nothing was deleted. {NameAdvice.For(reader.Map, filter, grain)}".TrimEnd())
                 : new RpcException(FailureKind.Invalid, $"The grain has {all}. Add the name, or --provider.");
         }
 

@@ -18,6 +18,9 @@ internal sealed class EntryExport(EntryReader reader, IServiceProvider? services
     /// <inheritdoc cref="ShownEntries.UncertainRows"/>
     public long UncertainRows => _shown.UncertainRows;
 
+    /// <summary>The <see cref="NameAdvice"/> for the last request, if that has found no entry.</summary>
+    public string Advice { get; private set; } = "";
+
     private DateTimeOffset Now => (services?.GetService<TimeProvider>() ?? TimeProvider.System).GetUtcNow();
 
     /// <returns>The number of entries.</returns>
@@ -53,6 +56,7 @@ internal sealed class EntryExport(EntryReader reader, IServiceProvider? services
         }
 
         await lines.FlushAsync(cancellationToken).ConfigureAwait(false);
+        Advice = entries == 0 ? NameAdvice.For(reader.Map, filter, grain) : "";
         return entries;
     }
 

@@ -27,10 +27,10 @@ internal sealed class EntryImport(ImportRequest request, EntryReader reader, Ent
 
     private bool MayReplace => request.IfUnchanged || request.Overwrites || request.Etag != 0;
 
-    public static RpcException Conflict(EntryId entry, long found, long expected) => new(
+    public static RpcException Conflict(EntryId entry, long found, long expected, string advice = "") => new(
         FailureKind.Rejected,
         found == 0
-            ? $"{entry} does not exist, but the etag {expected} was given. To create it, use --etag none."
+            ? $"{entry} does not exist, but the etag {expected} was given. To create it, use --etag none. {advice}".TrimEnd()
             : $"{entry} has the etag {found}, but {(expected == 0 ? "none" : VersionETag.Format(expected))} was given. "
                 + "Look at it with 'state get', and use its current etag.");
 
@@ -63,8 +63,7 @@ internal sealed class EntryImport(ImportRequest request, EntryReader reader, Ent
         var reply = new ImportReply
         {
             Existing = Count(_existing.Where(entry => entry.Head is not null)),
-            Untyped = Count(entries.Where(
-                entry => entry is { Head: not null, Format.KnowsType: false, Place.Layout.IsContiguous: true })),
+            Untyped = Count(entries.Where(entry => entry.IsUntyped)),
             WithoutHolders = Count(_withoutHolders),
             Groups = { entries.Select(entry => entry.Place.Group).Distinct() },
             Copy = _openCopy,
@@ -86,7 +85,7 @@ internal sealed class EntryImport(ImportRequest request, EntryReader reader, Ent
         {
             reply.Etag = await ReadETagAsync(only, cancellationToken).ConfigureAwait(false);
             if (request.Writes ? !_existing.IsEmpty : reply.Etag != request.Etag)
-                throw Conflict(only.Id, reply.Etag, request.Etag);
+                throw Conflict(only.Id, reply.Etag, request.Etag, NameAdvice.For(reader.Map, only.Id));
         }
 
         return reply;

@@ -21,6 +21,9 @@ internal sealed record DecodedEntry(long Line, EntryId Id, EntryPlace Place, Val
 
     /// <summary>What the grain would miss of an exported entry; null if nothing.</summary>
     public string? Doubt { get; set; }
+
+    /// <summary>True for a complete entry whose values this silo cannot check.</summary>
+    public bool IsUntyped => Head is not null && !Format.KnowsType && Place.Layout.IsContiguous;
 }
 
 /// <summary>
@@ -131,7 +134,8 @@ internal sealed class LineDecoder(DataMap map, ImportRequest request, int maxByt
         var name = id.Provider.Length > 0 ? Mapped(id.Provider)
             : declared is { Places: [var only] } && map.Find(only) is { Layout.HasParts: false } ? only
             : throw new FormatException(
-                $"It needs a 'provider', because the catalog does not tell where {id.Grain} keeps '{id.Name}'.");
+                ($"It needs a 'provider', because the catalog does not tell where {id.Grain} keeps '{id.Name}'. "
+                    + NameAdvice.For(map, id)).TrimEnd());
         var provider = map.Find(name)
             ?? throw new FormatException($"{map.Unknown(name)} To use another one, add --map {name}=PROVIDER.");
         id = id with { Provider = map.FindDeclared(provider, id.Grain, id.Name) ?? name };
@@ -204,7 +208,7 @@ internal sealed class LineDecoder(DataMap map, ImportRequest request, int maxByt
             line = line with { Json = json };
         }
 
-        var value = Renamed(line.Bytes ?? entry.Format.FromJson(line.Json));
+        var value = Renamed(line.Bytes ?? FromJson(entry, line.Json));
         var frame = line.Frame is { } own ? own.Span : layout.Frame;
         var record = Valid(layout, line, (byte[])[.. frame, .. value.Span], frame.Length);
         if (AsksGrains)
@@ -212,6 +216,20 @@ internal sealed class LineDecoder(DataMap map, ImportRequest request, int maxByt
         if (!request.Writes && line is { Json.IsEmpty: false, Bytes: { } bytes })
             RequireAgreement(entry, bytes, line.Json);
         return record;
+    }
+
+    private ReadOnlyMemory<byte> FromJson(DecodedEntry entry, ReadOnlyMemory<byte> json)
+    {
+        try
+        {
+            return entry.Format.FromJson(json);
+        }
+        catch (FormatException error) when (!entry.Format.KnowsType && NameAdvice.For(map, entry.Id) is { Length: > 0 } advice)
+        {
+            throw new FormatException(
+                $"{advice} Correct the line. Only a declared state can have a 'value' in this provider; others need 'base64'.",
+                error);
+        }
     }
 
     private ReadOnlyMemory<byte> Renamed(ReadOnlyMemory<byte> value) => _names?.Replace(value) ?? value;

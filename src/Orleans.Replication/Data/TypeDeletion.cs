@@ -70,11 +70,13 @@ internal sealed class TypeDeletion(DataMap map, DataRoutes routes, EntryWriter w
             count.Uncertain = waiting.Uncertain;
         }
 
+        var advice = reply is { Examples: [], Changed: 0 } ? NameAdvice.For(map, filter, grain: null) : "";
+
         // Entries from a time when the class had other keys can be deleted.
         return reply is { Examples: [], Changed: 0 }
             && KeysOf(filter.GrainType!.Value).FindPrefixProblem(request.KeyPrefix) is { } problem
             ? throw new ArgumentException($"No key of '{request.GrainType}' can start with '{request.KeyPrefix}'. {problem}")
-            : new() { DeleteAll = reply, MayBeActive = changes.MayBeActive };
+            : new() { DeleteAll = reply, MayBeActive = changes.MayBeActive, Advice = advice };
     }
 
     private static StateFilter FilterOf(DeleteAllRequest request) =>
