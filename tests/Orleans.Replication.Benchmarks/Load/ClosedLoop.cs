@@ -9,6 +9,8 @@ namespace Orleans.Replication.Benchmarks.Load;
 /// </summary>
 internal sealed class ClosedLoop(ILoadTarget target, LoadSettings settings) : ILoadedSystem
 {
+    private const int FillAttempts = 5;
+
     // Enough different values that no layer profits from seeing the same bytes again, made once so that the client does not pay for it.
     private readonly byte[][] _values = MakeValues(settings);
 
@@ -25,7 +27,7 @@ internal sealed class ClosedLoop(ILoadTarget target, LoadSettings settings) : IL
         await Parallel.ForEachAsync(
             Enumerable.Range(0, settings.Keys),
             new ParallelOptions { MaxDegreeOfParallelism = 64, CancellationToken = cancellationToken },
-            (key, token) => target.PutAsync(key, key, _values[key % _values.Length], token));
+            FillAsync);
     }
 
     public async Task<LoadRound> RunAsync(int callers, TimeSpan time, CancellationToken cancellationToken)
@@ -41,6 +43,23 @@ internal sealed class ClosedLoop(ILoadTarget target, LoadSettings settings) : IL
         var busiest = eachBefore.Select(server => ProcessorTime.Now([server.Key]).Servers - server.Value).DefaultIfEmpty().Max();
         var counters = await target.ReadCountersAsync(cancellationToken) - countersBefore;
         return Summarize(results, time, used, busiest, counters);
+    }
+
+    /// <summary>Silos that still compile their code can refuse a write as busy. So a failed write is retried a few times.</summary>
+    private async ValueTask FillAsync(int key, CancellationToken cancellationToken)
+    {
+        for (var attempt = 1; ; attempt++)
+        {
+            try
+            {
+                await target.PutAsync(key, key, _values[key % _values.Length], cancellationToken);
+                return;
+            }
+            catch (OrleansException) when (attempt < FillAttempts)
+            {
+                await Task.Delay(TimeSpan.FromSeconds(attempt), cancellationToken);
+            }
+        }
     }
 
     private async Task<CallerResult> LoopAsync(int caller, long deadline, CancellationToken cancellationToken)

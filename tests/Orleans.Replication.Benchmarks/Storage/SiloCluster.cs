@@ -4,6 +4,7 @@ using Microsoft.Extensions.Hosting;
 using Orleans.Configuration;
 using Orleans.Replication.Benchmarks.Load;
 using Orleans.Replication.Benchmarks.Silos;
+using Orleans.Runtime.Placement;
 
 namespace Orleans.Replication.Benchmarks.Storage;
 
@@ -68,6 +69,27 @@ internal sealed class SiloCluster : IAsyncDisposable
     {
         var grains = Grains;
         return new GrainTarget(name, this, (key, _) => call(grains, key));
+    }
+
+    /// <summary>
+    /// Activates an equal share of the <see cref="IStoredGrain"/>s on each silo. Orleans places grains by load, and a grain on
+    /// the leader's silo needs fewer messages. So two clusters would otherwise differ in all rounds.
+    /// </summary>
+    public async Task SpreadAsync(int keys, CancellationToken cancellationToken)
+    {
+        SiloAddress[] hosts = [];
+        await Eventually.PollAsync(HaveAllJoinedAsync, "all silos to be active", cancellationToken);
+        await Parallel.ForAsync(0, keys, cancellationToken, async (key, _) =>
+        {
+            RequestContext.Set(IPlacementDirector.PlacementHintKey, hosts[key % hosts.Length]);
+            await Grains.GetGrain<IStoredGrain>(key).Load();
+        });
+
+        async Task<bool> HaveAllJoinedAsync(CancellationToken token)
+        {
+            hosts = [.. (await Grains.GetGrain<IManagementGrain>(0).GetHosts(onlyActive: true)).Keys];
+            return hosts.Length == _silos.Count;
+        }
     }
 
     /// <summary>Returns the sum for all silos.</summary>

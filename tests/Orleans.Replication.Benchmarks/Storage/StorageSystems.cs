@@ -168,6 +168,8 @@ internal sealed class StorageSystems(string folder, LoadSettings load, Delays de
             rival = await StartDelayedAsync(plan, [server.ProcessId]);
         }
 
+        foreach (var build in builds)
+            await build.Silos.SpreadAsync(load.Keys, stop);
         return [.. new OrdinaryGrainCalls(builds, rival, load).Compare()];
 
         Task<SiloCluster> StartBuildAsync(string name, string? build) => StartDelayedAsync(
