@@ -31,7 +31,7 @@ internal static class RocksDbLibrary
             return new(
                 $"The native library of RocksDB cannot be loaded on {RuntimeInformation.OSDescription} "
                 + $"({RuntimeInformation.ProcessArchitecture}). {needs} Also check that the application was published "
-                + "for this system, and was copied with all its files.",
+                + "for this system, without trimming, and was copied with all its files.",
                 error);
         }
     }

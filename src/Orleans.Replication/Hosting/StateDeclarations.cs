@@ -56,7 +56,11 @@ internal sealed class StateDeclarations(IServiceProvider services, SystemStates 
             .AddSingleton<SystemStates>()
             .AddSingleton<StateDeclarations>()
             .AddSingleton<IStateDeclarations>(provider => provider.GetRequiredService<StateDeclarations>())
-            .AddSingleton<IGrainPropertiesProvider>(provider => provider.GetRequiredService<StateDeclarations>());
+            .AddSingleton<IGrainPropertiesProvider>(provider =>
+            {
+                RequireReflection();
+                return provider.GetRequiredService<StateDeclarations>();
+            });
     }
 
     public void Populate(Type grainClass, GrainType grainType, Dictionary<string, string> properties)
@@ -80,6 +84,20 @@ internal sealed class StateDeclarations(IServiceProvider services, SystemStates 
             : mapping.IsTransactional ? typeof(TransactionalStateRecord<>).MakeGenericType(declared.GenericTypeArguments)
             : Is(DataNames.Journals, declared) ? RecordOfJournal(found, declared.GenericTypeArguments)
             : RecordLayout.Of(DataNames.Storage)!.TypeIn(declared) ?? declared;
+    }
+
+    /// <summary>
+    /// Each silo writes its manifest with reflection, which trimming turns off. Generated JSON code would not be enough,
+    /// because trimming also removes members that RocksDB and the checks of stored classes find by reflection.
+    /// </summary>
+    private static void RequireReflection()
+    {
+        if (JsonSerializer.IsReflectionEnabledByDefault)
+            return;
+        throw new ReplicationConfigurationException(
+            "Orleans.Replication needs reflection, and this application has turned it off for JSON. A silo cannot be trimmed, "
+            + "because trimming removes members that the library and RocksDB use. Remove PublishTrimmed, PublishAot and "
+            + "JsonSerializerIsReflectionEnabledByDefault from the project. PublishReadyToRun and PublishSingleFile work.");
     }
 
     private static bool Is(string kind, Type declared) => RecordLayout.Of(kind)!.TypeIn(declared) is not null;
