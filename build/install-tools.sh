@@ -35,6 +35,8 @@ fi
 if is_for long drills longest; then
   need nft nftables
   need tc iproute2
+fi
+if is_for long drills longest programs; then
   need sysctl procps
   need curl curl
 fi
@@ -42,6 +44,8 @@ if is_for long longest; then
   need redis-server redis-server
   compgen -G '/usr/lib/postgresql/*/bin/initdb' > /dev/null || missing+=(postgresql)
   need mariadbd mariadb-server-core
+fi
+if is_for long longest programs; then
   need chromium chromium
 fi
 is_for longest && need prometheus prometheus

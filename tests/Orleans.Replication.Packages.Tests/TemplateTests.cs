@@ -30,13 +30,13 @@ public sealed class TemplateTests : IDisposable
         await DotnetAsync("new", "replicated-silo", "-o", "Shop", "--no-update-check");
         Assert.Contains("identity.key", await File.ReadAllLinesAsync(Path.Combine(_folder.FullName, "Shop", ".gitignore")));
         Assert.DoesNotContain("warning", await DotnetAsync("build", "Shop/Tests"), StringComparison.Ordinal);
-        Assert.Contains("Total: 2, Errors: 0, Failed: 0", await DotnetAsync("Shop/Tests/bin/Debug/net10.0/Shop.Tests.dll"), StringComparison.Ordinal);
+        Assert.Contains("Total: 4, Errors: 0, Failed: 0", await DotnetAsync("Shop/Tests/bin/Debug/net10.0/Shop.Tests.dll"), StringComparison.Ordinal);
 
         await File.WriteAllTextAsync(Path.Combine(_folder.FullName, "Shop", "Habits.cs"), """
             using Orleans.Replication;
             class Mover { public object Run(StateReference<Stock> from) => new GroupTransaction().Apply(from, s => s.Reserve(1)); }
             """);
-        Assert.Contains("warning ORLREP011", await DotnetAsync("build", "Shop", "--no-restore"), StringComparison.Ordinal);
+        Assert.Contains("warning ORLREP011", await DotnetAsync("build", "Shop/Shop.csproj", "--no-restore"), StringComparison.Ordinal);
 
         var grain = Path.Combine(_folder.FullName, "Shop", "StockGrain.cs");
         await File.WriteAllTextAsync(
@@ -51,7 +51,7 @@ public sealed class TemplateTests : IDisposable
             class OfPlain { public void Run(IReplicatedState<Plain> plain) { plain.Value.Count++; } }
             class OfHits { public void Run(IReplicatedState<Hits> hits) { hits.Value.Count++; } }
             """);
-        var output = await DotnetAsync("build", "Shop", "--no-restore");
+        var output = await DotnetAsync("build", "Shop/Shop.csproj", "--no-restore");
         Assert.Contains("warning ORLREP001", output, StringComparison.Ordinal);
         Assert.Matches(@"Habits\.cs\(5,\d+\): warning ORLREP009", output);
         Assert.DoesNotMatch(@"Habits\.cs\(4,\d+\): warning ORLREP", output);

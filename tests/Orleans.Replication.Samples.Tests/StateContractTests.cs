@@ -19,7 +19,7 @@ public sealed class StateContractTests
     public void The_states_of_Permissions_stay_readable() => Verify("Permissions", WithoutProviders);
 
     [Fact]
-    public void The_states_of_the_shop_in_containers_stay_readable() => Verify("Containers/Shop", WithoutProviders);
+    public void The_states_of_the_shop_in_containers_stay_readable() => Verify("Containers/Shop", global::Silo.Configure);
 
     [Fact]
     public void The_states_of_ShoppingCart_stay_readable()

@@ -1,4 +1,5 @@
 using Orleans.Runtime.Messaging;
+using Orleans.Storage;
 
 // Tells the caller what has happened to its write. After 400, 409 or 503, nothing was written. After 504, that is unknown.
 // This holds for a request with one write. With several, the earlier ones have happened.
@@ -21,13 +22,16 @@ public sealed class FailureFilter(IHostApplicationLifetime lifetime) : IEndpoint
     // Any other exception is a fault of the application. It is logged, and the answer is 500.
     private static int? StatusOf(Exception error) => error switch
     {
-        VersionMismatchException => StatusCodes.Status409Conflict,
+        InconsistentStateException or VersionMismatchException => StatusCodes.Status409Conflict,
         OperationRejectedException rejection when !IsBug(rejection) => StatusCodes.Status400BadRequest,
         ReplicationUnavailableException => StatusCodes.Status503ServiceUnavailable,
         ReplicationOutcomeUnknownException or TimeoutException => StatusCodes.Status504GatewayTimeout,
 
         // The call was lost on its way to another silo, or its answer on the way back.
         OrleansMessageRejectionException or ConnectionFailedException => StatusCodes.Status504GatewayTimeout,
+
+        // Orleans wraps the error of a failed save, and the provider wraps its cause.
+        OrleansException or RaftGrainStorageException when error.InnerException is { } cause => StatusOf(cause),
         _ => null,
     };
 

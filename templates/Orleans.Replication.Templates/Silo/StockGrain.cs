@@ -7,7 +7,7 @@ public interface IStockGrain : IGrainWithStringKey
     ValueTask<int> Available();
 }
 
-// Every silo has an activation, which answers the callers of that silo.
+// A replicated grain, for a state that many callers share. Every silo has an activation, which answers its own callers.
 [Replicated]
 public sealed class StockGrain([ReplicatedState("stock")] IReplicatedState<Stock> stock) : Grain, IStockGrain
 {

@@ -19,18 +19,11 @@ public sealed class StockTests
     [Fact]
     public async Task The_stock_survives_the_loss_of_the_leader()
     {
-        // Three silos in this process, with temporary folders and free ports.
-        var cancellation = TestContext.Current.CancellationToken;
-        var builder = new InProcessTestClusterBuilder(3).AddRaftReplication();
-
-        // The directory of Program.cs. Without KeepGrainDirectory(), Orleans would replace it with one in memory.
-        builder.KeepGrainDirectory().ConfigureSilo((_, silo) => silo.UseRaftGrainDirectoryAsDefault());
-        await using var cluster = builder.Build();
-        await cluster.DeployAsync(cancellation);
+        await using var cluster = await TestSilos.StartAsync();
         var apples = cluster.Client.GetGrain<IStockGrain>("apples");
         await apples.Add(10);
 
-        await cluster.GetReplicas().KillLeaderAsync(cancellationToken: cancellation);
+        await cluster.GetReplicas().KillLeaderAsync(cancellationToken: TestContext.Current.CancellationToken);
 
         Assert.True(await apples.Reserve(3));
         Assert.Equal(7, await apples.Available());
