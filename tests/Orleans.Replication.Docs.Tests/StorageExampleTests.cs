@@ -19,6 +19,14 @@ public sealed class StorageExampleTests
     }
 
     [Fact]
+    public async Task A_grain_catches_the_failures_of_its_storage_as_the_page_says()
+    {
+        using var program = new ExampleProcess(new("StorageFailures", ProgramText: null) { Types = ["docs/build/storage.md"] });
+
+        Assert.Contains("Each failure was caught.", await program.RunToEndAsync());
+    }
+
+    [Fact]
     public async Task A_unique_value_is_claimed_changed_and_released()
     {
         using var silo = new ExampleProcess(new("docs/build/storage.md", "AddRaftStreams")

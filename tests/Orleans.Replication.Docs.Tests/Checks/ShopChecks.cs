@@ -66,6 +66,28 @@ internal sealed class ShopChecks : Checks
         Assert.Equal((2, 7), (counts, await item.Available()));
     }
 
+    public async Task A_form_with_an_old_version_is_not_saved()
+    {
+        var item = await StockAsync("limes", 1);
+        var shown = (await StateOf("limes").ReadVersionedAsync()).Version;
+
+        Assert.True(await StockForm.TrySave(StateOf("limes"), new() { Available = 2 }, shown));
+        Assert.False(await StockForm.TrySave(StateOf("limes"), new() { Available = 3 }, shown));
+
+        Assert.Equal(2, await item.Available());
+    }
+
+    public async Task A_room_is_deleted_when_its_last_guest_leaves()
+    {
+        var room = Group.GetState(new StateReference<Room>(GrainId.Create("room", "lobby"), "room"));
+        await room.ApplyAsync(s => s.Join("ann"));
+        Assert.NotEqual(0, (await room.ReadVersionedAsync()).Version);
+
+        Assert.True(await room.ApplyAsync(s => s.Leave("ann")));
+
+        Assert.Equal(0, (await room.ReadVersionedAsync()).Version);
+    }
+
     public async Task An_item_is_offered_once()
     {
         var list = Group.GetState(new StateReference<PriceList>(GrainId.Create("prices", "main"), "prices"));
