@@ -88,7 +88,7 @@ spec:
             - { name: Orleans__Replication__Discovery, value: "shop-silos:4001" }
             - { name: Orleans__Replication__Voters, value: "3" }
             - { name: Orleans__Replication__Backups__Folder, value: /backups } # backups
-            - { name: Orleans__Replication__Backups__PointEvery, value: 1min } # backups
+            - { name: Orleans__Replication__Backups__PointEvery, value: 1min }
             - name: Orleans__Replication__Zone # Kubernetes 1.35 copies this label from the node. Empty without it.
               valueFrom:
                 fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" }
