@@ -134,7 +134,7 @@ internal sealed partial class SnapshotTaker(
         {
             last = snapshots.Take(state, renews).Index;
         }
-        catch (IOException) when (!state.HasFailed)
+        catch (IOException e) when (e is not DirectoryNotFoundException && !state.HasFailed)
         {
             if (!snapshots.TryGiveUp(state, evenWithRoom: renews))
                 throw;

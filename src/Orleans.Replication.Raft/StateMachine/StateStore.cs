@@ -388,8 +388,12 @@ internal sealed class StateStore : IDisposable
     }
 
     /// <summary>Throws if there is too little space to write the state. After a flush without enough space, RocksDB accepts no more writes.</summary>
+    /// <exception cref="DirectoryNotFoundException">The folder of the state is gone.</exception>
     public void RequireRoom()
     {
+        // Such a flush fails for good too. Until then, the open files can still be read, and may be the last copy of the data.
+        if (StoredPath.IsMissing(_folder))
+            throw new DirectoryNotFoundException($"The state cannot be written, because '{_folder}' was deleted or moved.");
         if (!HasRoomToCopy)
             throw new IOException($"No space left to write the state: {DiskSpace.FreeIn(_folder) >> 10} KiB are free, and {BytesToCopy >> 10} KiB are needed.");
     }
