@@ -34,6 +34,13 @@ groups:
           summary: "A flush on {{ $labels.instance }} hangs."
           description: "Check the volume and the kernel's log. Stop the silo, so that its grains move. See docs/repair/alarms.md#the-disk-hangs"
 
+      - alert: ReplicationDataFolderGone
+        expr: orleans_replication_folder_lost > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "The data folder of {{ $labels.instance }} is gone. A restart loses the data of this silo."
+          description: "Do not restart the silo yet. Put a moved folder back. Otherwise, if other silos have all data, replace this one. If they do not, stop the callers and run 'orleans-replication export' at once. See docs/repair/alarms.md#the-data-folder-is-gone"
+
       - alert: ReplicationCheckWritable
         expr: orleans_replication_alarm{check="writable"} > 0
         for: 2m

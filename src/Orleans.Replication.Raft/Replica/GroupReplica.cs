@@ -166,6 +166,9 @@ internal sealed partial class GroupReplica : IAsyncDisposable
     /// <inheritdoc cref="GroupFolder.MarkServed"/>
     public void MarkServed() => _folder.MarkServed();
 
+    /// <inheritdoc cref="GroupFolder.IsLost()"/>
+    public bool IsFolderLost() => _folder.IsLost();
+
     /// <summary>The status that this member reports to others while the group is founded.</summary>
     public FoundingStatus FoundingStatus => FoundingReports.Of(_folder.Members, _folder.MayFound);
 

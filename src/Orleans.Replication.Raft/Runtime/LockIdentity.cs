@@ -38,6 +38,20 @@ internal static partial class LockIdentity
         }
     }
 
+    /// <summary>True if the path of an open file now names another file. It opens nothing, so it disturbs no lock.</summary>
+    /// <returns>False also if that is unknown: for a closed file, and on anything but a local disk of Linux.</returns>
+    public static bool IsReplaced(FileStream locked)
+    {
+        try
+        {
+            return OperatingSystem.IsLinux() && Linux.IsReplaced(locked.SafeFileHandle, locked.Name);
+        }
+        catch (Exception error) when (error is ObjectDisposedException or EntryPointNotFoundException)
+        {
+            return false;
+        }
+    }
+
     /// <summary>.NET takes no lock with <c>System.IO.DisableFileLocking</c>, and ignores a lock that is not supported.</summary>
     private static bool RefusesReader(string path, int refusal)
     {
@@ -86,6 +100,24 @@ internal static partial class LockIdentity
             var device = $"{BitConverter.ToUInt32(status, DeviceMajorAt)}:{BitConverter.ToUInt32(status, DeviceMinorAt)}";
             var birth = $"{BitConverter.ToUInt64(status, BirthSecondsAt)}.{BitConverter.ToUInt32(status, BirthNanosecondsAt):D9}";
             return $"linux {boot} {device} {BitConverter.ToUInt64(status, InodeAt)} {birth}";
+        }
+
+        /// <param name="file">The open file. No other file can get its inode, even after a deletion.</param>
+        /// <param name="path">A full path, for which <c>statx</c> ignores the descriptor.</param>
+        public static bool IsReplaced(SafeFileHandle file, string path) =>
+            IsOnLocalDisk(file)
+            && FindInode(file, "", OfDescriptor) is { } open
+            && FindInode(file, path, flags: 0) is { } named
+            && open != named;
+
+        private static (uint Major, uint Minor, ulong Inode)? FindInode(SafeFileHandle file, string path, int flags)
+        {
+            var status = new byte[StatusBytes];
+            if (ReadStatus(file, path, flags, WantsInode, status) != 0 || (BitConverter.ToUInt32(status) & WantsInode) == 0)
+                return null;
+            var major = BitConverter.ToUInt32(status, DeviceMajorAt);
+            var minor = BitConverter.ToUInt32(status, DeviceMinorAt);
+            return (major, minor, BitConverter.ToUInt64(status, InodeAt));
         }
 
         /// <summary>

@@ -46,6 +46,21 @@ internal sealed class GroupFolder : IDisposable
     /// <summary>The reason why this member's files were moved to quarantine. Null once the peers have restored the data, and if there was no damage.</summary>
     public string? QuarantineReason => _members is { Replaced: true, Admitted: false } ? Quarantine.ReadReason(Path) ?? "the files of this member were damaged" : null;
 
+    /// <summary>True if this folder was deleted, emptied, moved or replaced while it is open. Waits for the disk.</summary>
+    public bool IsLost() => IsLost(_lock, _membersPath, State);
+
+    /// <summary>True if a locked folder was deleted, emptied, moved or replaced. Waits for the disk.</summary>
+    /// <param name="locked">The result of <see cref="TakeLock"/>.</param>
+    /// <param name="parts">Further paths that exist for as long as the lock is held.</param>
+    /// <returns>False also if the lock was released, and if the file system reports an error.</returns>
+    public static bool IsLost(FileStream locked, params string[] parts)
+    {
+        var isGone = parts.Prepend(locked.Name).Any(StoredPath.IsMissing) || Runtime.LockIdentity.IsReplaced(locked);
+
+        // This comes last. The library moves and deletes a folder only after it has released this lock.
+        return isGone && locked.CanRead;
+    }
+
     /// <summary>Counts how often files were moved to quarantine for reasons that match a condition.</summary>
     public int CountQuarantines(Func<string, bool> isReason) => Quarantine.ReadReasons(Path).Count(isReason);
 

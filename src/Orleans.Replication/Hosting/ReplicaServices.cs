@@ -76,6 +76,7 @@ internal static class ReplicaServices
     {
         services.AddSingleton<StallWatch>();
         services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(provider => provider.GetRequiredService<StallWatch>());
+        FolderWatch.AddTo(services);
         SameSettings.AddTo(services);
         services.AddHostedService<AlarmGauge>();
         SiloPings.AddTo(services);

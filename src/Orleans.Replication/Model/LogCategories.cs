@@ -23,6 +23,7 @@ internal static class LogCategories
     public const string LifecycleLoops = "Orleans.Replication.Groups.LifecycleLoops";
     public const string ReplicationHost = "Orleans.Replication.Groups.ReplicationHost";
     public const string GroupIdentities = "Orleans.Replication.Identity.GroupIdentities";
+    public const string FolderWatch = "Orleans.Replication.Health.FolderWatch";
     public const string StallWatch = "Orleans.Replication.Health.StallWatch";
     public const string Data = "Orleans.Replication.Data";
     public const string Grains = "Orleans.Replication.Grains";

@@ -33,6 +33,9 @@ internal sealed class Machine
     /// <summary>True if the data folder was replaced by an older copy. The product reports that as damage.</summary>
     public bool HasOlderCopy { get; set; }
 
+    /// <summary>True if a scenario has taken a folder from the running process. Any other alarm about a lost folder is false.</summary>
+    public bool HasLostFolder { get; set; }
+
     /// <summary>Names the running kernel and the lock of the data folder. Only the restart of a process keeps both.</summary>
     public string LockIdentity => $"machine {Id}, boot {_boots}, disk {_disks}";
 
@@ -110,6 +113,8 @@ internal sealed class Machine
             var isOfDisk = exception is IOException || text.Contains("(Disk)", StringComparison.Ordinal);
             if (logLevel == LogLevel.Critical && !(isOfDisk && process.Machine!.Disk.HasEverFailed) && !process.Machine!.HasOlderCopy)
                 sim.Fail(Rules.Intact, $"{process.Machine}: {text} {exception}");
+            if (category == Model.LogCategories.FolderWatch && !process.Machine!.HasLostFolder)
+                sim.Fail(Rules.Intact, $"{process.Machine} has raised a false alarm: {text}");
         }
 
         private bool IsCollected(LogLevel level) => level >= LogLevel.Warning && sim.Warnings is not null

@@ -65,6 +65,17 @@ internal static class Alarms
             Rules = [new("DiskHangs", Critical, null, "orleans_replication_disk_stalled > 0",
                 "A flush on {{ $labels.instance }} hangs.")],
         },
+        new("folder", Fails, "A data folder is gone", "repair/alarms.md#the-data-folder-is-gone")
+        {
+            When = "the data folder, or the folder of a group, was deleted, emptied, moved or replaced while the silo runs",
+            Remedy = "Do not restart the silo yet. Put a moved folder back. Otherwise, if other silos have all data, replace this "
+                + "one. If they do not, stop the callers and run 'orleans-replication export' at once.",
+
+            // Neither "live" nor "ready": this process may have the last copy of the data, and a restart would lose it.
+            Check = Of<FolderWatch>(watch => watch.Problem),
+            Rules = [new("DataFolderGone", Critical, null, "orleans_replication_folder_lost > 0",
+                "The data folder of {{ $labels.instance }} is gone. A restart loses the data of this silo.")],
+        },
         new("writable", Fails, "A disk accepts no writes", "repair/alarms.md#the-disk-is-full")
         {
             When = "a full or failing disk has kept a group out of service for `DiskStallTimeout` (20 s), while a "

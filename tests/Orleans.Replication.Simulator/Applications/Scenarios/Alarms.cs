@@ -81,6 +81,24 @@ internal static class Alarms
     }
 
     [Scenario]
+    public static async Task A_lost_data_folder_raises_an_alarm_within_a_minute_and_fails_no_probe(Simulation sim)
+    {
+        var world = new ApplicationWorld(sim, Settings.Default(sim) with { Silos = 1 }, []);
+        await world.StartAsync();
+        var silo = world.Deployment.Silos[0];
+        var aside = world.Terminal.NewFile();
+        silo.Machine.HasLostFolder = true;
+        Directory.Move(silo.Machine.Folder, aside);
+        await sim.Delay(Seconds(10));
+        var status = await world.Terminal.RequireAsync("status");
+        sim.Require(status.Says("Alarm: A data folder is gone") && status.Says($"'{silo.Machine.Folder}' was deleted"), $"{status}");
+        sim.Require(await silo.FindAlarmAsync("folder") is not null, "The health check passes.");
+        sim.Require(await silo.FindAlarmAsync("live", "ready") is null, "The alarm would restart the only silo with the data.");
+        Directory.Move(aside, silo.Machine.Folder);
+        await world.Deployment.WaitForAsync([silo]);
+    }
+
+    [Scenario]
     public static async Task Without_a_majority_status_does_not_call_a_complete_migration_incomplete(Simulation sim)
     {
         var settings = Settings.Default(sim) with { Store = StorePhase.MovingIn };
