@@ -64,12 +64,15 @@ internal sealed class ClusterSurvey(
 
         var findings = new Findings(answers, shards);
         var groups = findings.Groups(status.Leader).ToList();
+        var members = answers.Select(answer =>
+            new ListedSilo { PeerId = answer.Id, Name = NameOf(answer.Id), Build = answer.Overview?.Build, IsSilent = answer.IsSilent });
         return view with
         {
             Self = host.PeerId,
             Version = status.ClusterVersion,
             Silos = [.. answers.Select(answer => findings.Silo(answer, NameOf(answer.Id), AddressOf(answer.Id), IsVoter(answer.Id)))
                 .OrderBy(silo => silo.Name, StringComparer.Ordinal)],
+            Builds = [.. local.AddSilosWithoutReplicas([.. members]).Select(ShownSilo.Of)],
             Groups = groups,
             Shards = [.. findings.Shards()],
             Writes = [.. findings.Writes()],

@@ -1,3 +1,4 @@
+using Orleans.Replication.Cluster.Administration;
 using Orleans.Replication.Hosting.Health;
 
 namespace Orleans.Replication.Dashboard;
@@ -11,6 +12,9 @@ internal sealed record ClusterView(string Cluster, DateTimeOffset Time)
     public int Version { get; init; }
 
     public IReadOnlyList<SiloView> Silos { get; init; } = [];
+
+    /// <summary>Also has the silos without a replica.</summary>
+    public IReadOnlyList<ShownSilo> Builds { get; init; } = [];
 
     public IReadOnlyList<GroupView> Groups { get; init; } = [];
 

@@ -1,13 +1,18 @@
 using System.CommandLine;
 using System.Globalization;
+using Orleans.Replication.Cluster.Administration;
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Hosting.Health;
+using Orleans.Replication.Model;
 
 namespace Orleans.Replication.Cli;
 
 /// <summary><c>status</c>: shows the status of a silo's groups.</summary>
-internal sealed class StatusCommand() : RemoteCommand("status", "Shows the groups of a silo: the silo's role, the term, the leader, the progress of the log, and problems. Also names the shards of the cluster that are not ok.")
+internal sealed class StatusCommand() : RemoteCommand(
+    "status",
+    "Shows the groups of a silo: the silo's role, the term, the leader, the progress of the log, and problems. "
+    + "Also shows the build of each silo, and names the shards of the cluster that are not ok.")
 {
     protected override bool IsForAllGroups => true;
 
@@ -18,10 +23,11 @@ internal sealed class StatusCommand() : RemoteCommand("status", "Shows the group
         var streamAlarms = client.Group.Length == 0 ? await AskForStreamAlarmsAsync(client, cancellationToken).ConfigureAwait(false) : [];
         var rules = client.Group.Length == 0 ? await AskForRulesAsync(client, cancellationToken).ConfigureAwait(false) : new();
         var names = await SiloNames.AskAsync(client, cancellationToken).ConfigureAwait(false);
-        var problems = await AskForProblemsAsync(client, cancellationToken).ConfigureAwait(false);
+        var overview = await AskForOverviewAsync(client, cancellationToken).ConfigureAwait(false);
+        var silos = ListSilos(overview, reply, names);
         List<RaisedAlarm> alarms =
         [
-            .. problems.Select(problem => RaisedAlarm.Of(problem.Check, problem.IsFailure, problem.Text, reply.PeerId)),
+            .. overview.Problems.Select(problem => RaisedAlarm.Of(problem.Check, problem.IsFailure, problem.Text, reply.PeerId)),
             .. reply.SilentVoters.Select(
                 voter => RaisedAlarm.Of("silent", false, $"This silo has no connection with voter {voter}.", voter)),
             .. ShardsCheck.AlarmsOf(shards),
@@ -64,6 +70,15 @@ internal sealed class StatusCommand() : RemoteCommand("status", "Shows the group
                 StreamAlarms = streamAlarms,
                 IdentityAlarms = reply.IdentityAlarms.ToArray(),
                 RelayedPeers = reply.RelayedPeers.ToArray(),
+                Silos = silos.Select(silo => new
+                {
+                    silo.Name,
+                    silo.PeerId,
+                    silo.ApplicationVersion,
+                    silo.LibraryVersion,
+                    silo.Started,
+                    silo.IsSilent,
+                }),
             },
             people =>
             {
@@ -73,6 +88,9 @@ internal sealed class StatusCommand() : RemoteCommand("status", "Shows the group
                     reply.Groups.Select(group => (string[])[
                         group.Name, group.Role, Text(group.Term), group.Leader.Length == 0 ? "none" : names.Show(group.Leader),
                         Text(group.CommitIndex), Text(group.AppliedIndex), Text(group.Members.Count)]));
+                people.Table(["silo", "application", "library", "started"], silos.Select(silo => RowOf(silo, names)));
+                if (overview.Silos.Count == 0)
+                    people.Line("This silo has reported no builds. If it has an earlier release, ask an updated silo.");
                 foreach (var line in rules.Indexes.Select(RulesText.Describe).Concat(rules.Expiries.Select(RulesText.Describe)))
                     people.Line(line);
                 foreach (var line in Describe(reply, alarms, shards, shardsError))
@@ -117,16 +135,37 @@ internal sealed class StatusCommand() : RemoteCommand("status", "Shows the group
         bool IsNew(string text) => text.Length > 0 && !alarms.Exists(alarm => alarm.Text.Contains(text, StringComparison.Ordinal));
     }
 
-    private static async Task<IReadOnlyList<CheckProblem>> AskForProblemsAsync(AdminClient client, CancellationToken cancellationToken)
+    /// <summary>A silo of an earlier release lists no silos. Its members are then shown without their builds.</summary>
+    private static List<ShownSilo> ListSilos(SiloOverview overview, StatusReply reply, SiloNames names)
+    {
+        var members = reply.Groups.SelectMany(group => group.Members).Select(member => member.PeerId).Union([reply.PeerId]);
+        var silos = overview.Silos.Count > 0
+            ? overview.Silos
+            : members.Select(id => new ListedSilo { PeerId = id, Name = names.Find(id) ?? "" });
+        return [.. silos.Select(ShownSilo.Of).OrderBy(silo => silo.Name, StringComparer.Ordinal)];
+    }
+
+    private static string[] RowOf(ShownSilo silo, SiloNames names)
+    {
+        var missing = silo.IsSilent ? "no answer" : "unknown";
+        var name = silo.PeerId is { } id ? names.Show(id) : $"{silo.Name} (no replica)";
+        var started = silo.Started?.ToString("u", CultureInfo.InvariantCulture);
+        return [UserText.Printable(name), silo.Application ?? missing, silo.Library ?? missing, started ?? missing];
+    }
+
+    private static async Task<SiloOverview> AskForOverviewAsync(AdminClient client, CancellationToken cancellationToken)
     {
         try
         {
-            return (await client.AskAsync(new AdminRequest { Overview = new() }, cancellationToken).ConfigureAwait(false)).Overview.Problems;
+            var request = new AdminRequest { Overview = new() { WithSilos = true } };
+            return (await client.AskAsync(request, cancellationToken).ConfigureAwait(false)).Overview;
         }
         catch (AdminException error)
         {
             // A silo of an earlier release does not know the request.
-            return error.ExitCode == ExitCodes.WrongArguments ? [] : [new() { Check = "silent", Text = $"Its alarms are unknown: {error.Message}" }];
+            return error.ExitCode == ExitCodes.WrongArguments
+                ? new()
+                : new() { Problems = { new CheckProblem { Check = "silent", Text = $"Its alarms are unknown: {error.Message}" } } };
         }
     }
 

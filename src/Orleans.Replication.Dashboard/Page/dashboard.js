@@ -24,6 +24,8 @@ const count = value => value == null ? "–" : value.toLocaleString("en");
 const plural = (value, noun) => `${count(value)} ${noun}${value === 1 ? "" : "s"}`;
 const clock = time => new Date(time).toLocaleTimeString();
 const millis = seconds => `${(seconds * 1000).toFixed(seconds < 0.01 ? 2 : seconds < 0.1 ? 1 : 0)} ms`;
+const missing = silo => el("span", "quiet", silo.isSilent ? "no answer" : "unknown");
+const version = (short, full) => short && titled(el("span", "", short), full);
 const nameOf = (view, id) => view.silos.find(silo => silo.id === id)?.name ?? id;
 const withNames = (view, text) => view.silos.reduce((result, silo) => result.replaceAll(silo.id, () => silo.name), text);
 
@@ -84,6 +86,13 @@ const sections = {
       [titled(el("b", "", silo.name), silo.id), silo.id === view.self && el("span", "quiet", " this silo")],
       badge(silo.state, tones[silo.state]), silo.isVoter ? "voter" : "learner", el("span", "quiet", silo.address ?? "–"),
       count(silo.replicas), count(silo.leads), count(silo.lag), bytes(silo.freeBytes)]))],
+
+  builds: view => view.builds?.length > 0 && [
+    heading("Builds"),
+    table(["Silo", "Application", "Library", "Started"], 3, view.builds.map(silo => [
+      [el("b", "", silo.name), !silo.peerId && el("span", "quiet", " no replica")],
+      version(silo.application, silo.applicationVersion) ?? missing(silo), version(silo.library, silo.libraryVersion) ?? missing(silo),
+      silo.started ? new Date(silo.started).toLocaleString() : missing(silo)]))],
 
   shards: view => view.shards.length > 0 && [
     heading("Shards", groupBy(view.shards, shard => shard.state).map(([state, shards]) => `${shards.length} ${state}`).join(", ")),

@@ -1,4 +1,5 @@
 using Microsoft.Extensions.DependencyInjection;
+using Orleans.Metadata;
 using Orleans.Replication.Cluster.Administration;
 using Orleans.Replication.Cluster.Catalog;
 using Orleans.Replication.Cluster.Messages;
@@ -14,22 +15,33 @@ using Orleans.Runtime;
 namespace Orleans.Replication.Hosting;
 
 /// <inheritdoc cref="ISiloOverview"/>
-internal sealed class LocalOverview(IReplicationHost host, IServiceProvider services, [SiloClock] TimeProvider time)
-    : ISiloOverview
+internal sealed class LocalOverview(
+    IReplicationHost host, LocalBuild build, IServiceProvider services, [SiloClock] TimeProvider time) : ISiloOverview
 {
     private const int MaxBreaks = 20;
+
+    /// <summary>An earlier release runs its health checks before it answers.</summary>
+    private static readonly TimeSpan MaxBuildWait = TimeSpan.FromSeconds(3);
 
     private static readonly TimeSpan MaxNameWait = TimeSpan.FromSeconds(3);
     private static readonly TimeSpan MaxWriteAge = TimeSpan.FromMinutes(5);
 
     private ISiloTransport Transport => services.GetRequiredService<ISiloTransport>();
 
-    public async Task<SiloOverview> DescribeAsync(CancellationToken cancellationToken)
+    private string Name => services.GetService<ILocalSiloDetails>()?.Name ?? "";
+
+    public async Task<SiloOverview> DescribeAsync(OverviewRequest request, CancellationToken cancellationToken)
     {
+        if (request.OnlyBuild)
+            return new() { Name = Name, Build = build.Describe() };
         var groups = host.Groups;
+
+        // This runs beside the checks, because both may wait for the same silent silo.
+        var listing = request.WithSilos ? ListSilosAsync(cancellationToken) : Task.FromResult<IReadOnlyList<ListedSilo>>([]);
         var overview = new SiloOverview
         {
-            Name = services.GetService<ILocalSiloDetails>()?.Name ?? "",
+            Name = Name,
+            Build = build.Describe(),
             Replicas = { groups.Select(Describe) },
             RelayedPeers = { (Transport as Libp2pTransport)?.RelayedPeers ?? [] },
         };
@@ -40,24 +52,34 @@ internal sealed class LocalOverview(IReplicationHost host, IServiceProvider serv
         overview.Problems.AddRange(problems.OfType<CheckProblem>());
         var breaks = services.GetRequiredService<ContractCheck>().OpenBreaks.Take(MaxBreaks);
         overview.Problems.AddRange(breaks.Select(text => new CheckProblem { Check = Alarms.Contracts, Text = text }));
+        overview.Silos.AddRange(await listing.ConfigureAwait(false));
         return overview;
     }
 
+    public IReadOnlyList<ListedSilo> AddSilosWithoutReplicas(IReadOnlyList<ListedSilo> members)
+    {
+        var manifests = services.GetService<IClusterManifestProvider>()?.Current.Silos;
+        var rows = services.GetService<IClusterMembershipService>()?.CurrentSnapshot.Members.Values ?? [];
+
+        // Members publish no build, and neither do earlier releases. Only the name tells these two apart.
+        var others =
+            from row in rows
+            where row.Status is SiloStatus.Active or SiloStatus.ShuttingDown
+            let published = LocalBuild.FindIn(manifests?.GetValueOrDefault(row.SiloAddress))
+            where published is not null || members.All(member => member.Name != row.Name)
+            orderby row.SiloAddress
+            select new ListedSilo { Name = row.Name ?? "", Build = published };
+        return [.. members.Concat(others).OrderBy(silo => silo.Name, StringComparer.Ordinal)];
+    }
+
     public async Task<AdminResponse> AskAsync(string peerId, CancellationToken cancellationToken) => peerId == host.PeerId
-        ? new() { Overview = await DescribeAsync(cancellationToken).ConfigureAwait(false) }
+        ? new() { Overview = await DescribeAsync(new(), cancellationToken).ConfigureAwait(false) }
         : await Transport.SendToSiloAsync(peerId, new() { Overview = new() }, null, cancellationToken).ConfigureAwait(false);
 
     public async Task<Dictionary<string, string>> FindNamesAsync(CancellationToken cancellationToken)
     {
-        // Orleans' table also has the silos that are down. With another membership provider, it lacks the peer ids.
-        var rows = services.GetRequiredService<IClusterMembershipService>().CurrentSnapshot.Members;
-        var silos = services.GetService<ISiloPeers>()?.Identify(rows.Keys);
-        var members = host.Groups.SelectMany(group => group.GetStatus().Members).Select(member => member.Id).Union([host.PeerId]);
-        var names = await Task.WhenAll(members.Select(async id => (Id: id, Name:
-            id == host.PeerId ? services.GetRequiredService<ILocalSiloDetails>().Name
-            : services.GetRequiredService<SiteTable>().Current.All.GetValueOrDefault(id).Name is { } recorded ? recorded
-            : silos?[id].MaxBy(silo => silo.Generation) is { } latest ? rows[latest].Name
-            : await AskForNameAsync(id, cancellationToken).ConfigureAwait(false)))).ConfigureAwait(false);
+        var names = await Task.WhenAll(ReadMembers().Select(async member => (member.Id, Name:
+            member.Name ?? await AskForNameAsync(member.Id, cancellationToken).ConfigureAwait(false)))).ConfigureAwait(false);
         return names.Where(found => !string.IsNullOrEmpty(found.Name)).ToDictionary(found => found.Id, found => found.Name!);
     }
 
@@ -74,6 +96,53 @@ internal sealed class LocalOverview(IReplicationHost host, IServiceProvider serv
             AppliedIndex = status.AppliedIndex,
             StageSeconds = { status.Role == RaftRole.Leader && group.Started is { } replica ? replica.Metrics.Stages.Read(MaxWriteAge) : [] },
         };
+    }
+
+    /// <summary>Returns the members of all groups, with the names that this silo knows without asking.</summary>
+    private IEnumerable<(string Id, string? Name)> ReadMembers()
+    {
+        // Orleans' table also has the silos that are down. With another membership provider, it lacks the peer ids.
+        var rows = services.GetRequiredService<IClusterMembershipService>().CurrentSnapshot.Members;
+        var silos = services.GetService<ISiloPeers>()?.Identify(rows.Keys);
+        var members = host.Groups.SelectMany(group => group.GetStatus().Members).Select(member => member.Id).Union([host.PeerId]);
+        return members.Select(id => (id,
+            id == host.PeerId ? Name
+            : services.GetRequiredService<SiteTable>().Current.All.GetValueOrDefault(id).Name is { } recorded ? recorded
+            : silos?[id].MaxBy(silo => silo.Generation) is { } latest ? rows[latest].Name
+            : null));
+    }
+
+    /// <summary>
+    /// Asks the members themselves. Orleans' table lacks a standby that stays out of Orleans, and a new process that still
+    /// waits for a majority.
+    /// </summary>
+    private async Task<IReadOnlyList<ListedSilo>> ListSilosAsync(CancellationToken cancellationToken)
+    {
+        var members = await Task.WhenAll(ReadMembers().Select(async member =>
+        {
+            var answer = await AskForBuildAsync(member.Id, cancellationToken).ConfigureAwait(false);
+            return new ListedSilo
+            {
+                PeerId = member.Id,
+                Name = answer?.Overview?.Name ?? member.Name ?? "",
+                Build = answer?.Overview?.Build,
+
+                // The first releases refuse the request as invalid.
+                IsSilent = answer is null or { Failure.Kind: not FailureKind.Invalid },
+            };
+        })).ConfigureAwait(false);
+        return AddSilosWithoutReplicas(members);
+    }
+
+    private async Task<AdminResponse?> AskForBuildAsync(string peerId, CancellationToken cancellationToken)
+    {
+        var request = new OverviewRequest { OnlyBuild = true };
+        if (peerId == host.PeerId)
+            return new() { Overview = await DescribeAsync(request, cancellationToken).ConfigureAwait(false) };
+        if (!Transport.IsConnected(peerId))
+            return null;
+        return await Transport.AskSiloAsync(peerId, new() { Overview = request }, new(MaxBuildWait, time), cancellationToken)
+            .ConfigureAwait(false);
     }
 
     private async Task<string?> AskForNameAsync(string peerId, CancellationToken cancellationToken) => Transport.IsConnected(peerId)

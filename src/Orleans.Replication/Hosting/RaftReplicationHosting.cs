@@ -75,6 +75,7 @@ public static partial class RaftReplicationExtensions
             SiloHost.AddTo(services);
             SiloPings.AddTo(services);
             MixedDirectories.AddTo(services);
+            LocalBuild.AddTo(services, hasReplicas: false);
             CopyNotices.AddTo(services);
             services.AddSingleton<IGrainPropertiesProvider, WorkerPeriod.Publisher>();
             ClaimSource.AddCatalog(services);

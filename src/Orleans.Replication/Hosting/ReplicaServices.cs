@@ -88,6 +88,7 @@ internal static class ReplicaServices
     public static IServiceCollection AddAdministration(this IServiceCollection services)
     {
         services.AddSingleton<ClusterCompaction>();
+        LocalBuild.AddTo(services, hasReplicas: true);
         services.AddSingleton<ISiloOverview, LocalOverview>();
         services.AddSingleton<ReplicationManager>();
         services.AddSingleton<IReplicationManager>(provider => provider.GetRequiredService<ReplicationManager>());

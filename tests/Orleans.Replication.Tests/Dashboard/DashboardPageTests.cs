@@ -3,6 +3,7 @@ using Microsoft.Playwright;
 using Orleans.Hosting;
 using Orleans.Providers.Streams.Common;
 using Orleans.Replication.Cluster.Shards;
+using Orleans.Replication.Hosting;
 using Orleans.Replication.Providers.Streams;
 using Orleans.Replication.Providers.Streams.Logs;
 using Orleans.Replication.Tests.Cluster.Stores;
@@ -28,12 +29,17 @@ public sealed class DashboardPageTests
             .AddRaftGrainStorage(Notes.Provider)
             .AddStateIndex(new StateIndex<Note, string>("by-text", "textnote", "note", note => $"{note.Text}"))
             .ExpireState<TextNoteGrain>("note", afterLastWrite: TimeSpan.FromDays(30));
+        var configure = silos.Configure;
+        silos.Configure = silo => configure(silo).ConfigureServices(services =>
+            services.AddSingleton(new LocalBuild($"{Markup}+{new string('a', 40)}", library: null, DateTimeOffset.UnixEpoch.AddDays(9))));
         await silos.StartAsync(Markup);
         await WriteAsync(silos, Markup, count: 3, bytes: 10);
         await browser.Page.SetViewportSizeAsync(360, 700);
         await browser.OpenAsync(WebSilos.PageOf(silos[0]));
 
         await browser.WaitForAsync("#silos", Markup);
+        await browser.WaitForAsync("#builds", $"{Markup}+aaaaaaaa");
+        Assert.Matches(@"\+a{8}\s+unknown\s.*1970", await browser.Page.InnerTextAsync("#builds"));
         await browser.WaitForAsync("#usage", Markup);
         await browser.WaitForAsync("#writes", "flush");
         await browser.WaitForAsync("#indexes", "ready");

@@ -79,7 +79,7 @@ internal sealed partial class AdminService(
         if (request.KindCase == AdminRequest.KindOneofCase.Folders && incarnations is not null)
             return new AdminResponse { Folders = incarnations.DescribeFolders() };
         if (request.Overview is not null && overview is not null)
-            return new AdminResponse { Overview = await overview.DescribeAsync(cancellationToken).ConfigureAwait(false) };
+            return new() { Overview = await overview.DescribeAsync(request.Overview, cancellationToken).ConfigureAwait(false) };
         if (request.Status is { OnlyNames: true } && overview is not null)
             return new() { Status = new() { SiloNames = { await overview.FindNamesAsync(cancellationToken).ConfigureAwait(false) } } };
         if (request.CanStop is { } stop && stops is not null)

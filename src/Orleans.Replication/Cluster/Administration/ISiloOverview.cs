@@ -6,7 +6,10 @@ namespace Orleans.Replication.Cluster.Administration;
 internal interface ISiloOverview
 {
     /// <exception cref="ReplicationUnavailableException">The silo has not started yet.</exception>
-    Task<SiloOverview> DescribeAsync(CancellationToken cancellationToken);
+    Task<SiloOverview> DescribeAsync(OverviewRequest request, CancellationToken cancellationToken);
+
+    /// <summary>Returns the members, and Orleans' other silos, ordered by name. Asks no silo.</summary>
+    IReadOnlyList<ListedSilo> AddSilosWithoutReplicas(IReadOnlyList<ListedSilo> members);
 
     /// <summary>Asks a member, which may be this silo, for its overview.</summary>
     Task<AdminResponse> AskAsync(string peerId, CancellationToken cancellationToken);

@@ -25,10 +25,13 @@ internal sealed class Surroundings(Node node, SimProcess process, Action<string>
     {
         var lifetime = new ApplicationLifetime(NullLogger<ApplicationLifetime>.Instance);
         lifetime.ApplicationStopping.Register(() => exit("It has stopped its application."));
+
+        // The real versions have the commit, which must not change the messages of a seed.
         services.AddSingleton<IConfiguration>(new ConfigurationBuilder().Build())
             .AddSingleton(process.Time)
             .AddSingleton(process.Logs)
             .AddSingleton<IHostApplicationLifetime>(lifetime)
+            .AddSingleton(_ => new LocalBuild("1.0.0", "1.0.0", process.Time.GetUtcNow()))
             .AddSingleton<EndPointProbe>(RefusesAsync)
             .AddSingleton<ClientTransportFactory>((_, _, _, _) => new SimulatedTransport(node, process));
         if (node.Role == Role.Silo)
