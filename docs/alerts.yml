@@ -251,7 +251,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.peer }} is {{ $value }} log entries behind in {{ $labels.group }}{{ $labels.set }}."
-          description: "Start the silo, or check its disk and its network. See docs/internals/architecture.md#catching-up"
+          description: "Start the silo, or check its disk and its network. See docs/internals/mechanisms.md#catching-up"
 
       - alert: ReplicationWritesRefused
         expr: sum by (job, instance) (rate(orleans_replication_raft_proposals_total{outcome="busy"}[2m])) > 0

@@ -301,7 +301,7 @@ internal static class Alarms
                 "increase(orleans_replication_raft_leader_changes_total{group!=\"\"}[1h]) > 20",
                 "{{ $labels.group }} often changes its leader, as seen by {{ $labels.instance }}.")],
         },
-        new("lag", Warns, "A silo falls behind", "internals/architecture.md#catching-up")
+        new("lag", Warns, "A silo falls behind", "internals/mechanisms.md#catching-up")
         {
             When = "a silo lacks more than 1,000 log entries, and the number grows",
             Remedy = "Start the silo, or check its disk and its network.",
