@@ -26,6 +26,8 @@ internal sealed class LocalOverview(
     private static readonly TimeSpan MaxNameWait = TimeSpan.FromSeconds(3);
     private static readonly TimeSpan MaxWriteAge = TimeSpan.FromMinutes(5);
 
+    public bool HasLostFolder => services.GetService<FolderWatch>()?.Problem is not null;
+
     private ISiloTransport Transport => services.GetRequiredService<ISiloTransport>();
 
     private string Name => services.GetService<ILocalSiloDetails>()?.Name ?? "";

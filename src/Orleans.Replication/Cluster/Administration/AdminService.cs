@@ -248,6 +248,7 @@ internal sealed partial class AdminService(
             Backups = schedule?.Read(),
             CatalogProblems = { catalog?.Problems ?? [] },
             IdentityAlarms = { incarnations?.Alarms ?? [] },
+            HasLostFolder = overview?.HasLostFolder ?? false,
             RelayedPeers = { (transport as Libp2pTransport)?.RelayedPeers ?? [] },
             SilentVoters =
             {

@@ -5,6 +5,9 @@ namespace Orleans.Replication.Cluster.Administration;
 /// <summary>Describes silos for the dashboard and the tool.</summary>
 internal interface ISiloOverview
 {
+    /// <summary>True while the data folder of this silo, or the folder of one of its groups, is gone.</summary>
+    bool HasLostFolder { get; }
+
     /// <exception cref="ReplicationUnavailableException">The silo has not started yet.</exception>
     Task<SiloOverview> DescribeAsync(OverviewRequest request, CancellationToken cancellationToken);
 

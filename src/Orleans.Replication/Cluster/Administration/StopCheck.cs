@@ -99,7 +99,7 @@ internal sealed class StopRule(
 
         var missing = voters.Where(voter => voter != silo && !IsUpToDate(voter, leader)).ToList();
         if (voters.Count - missing.Count - 1 > voters.Count / 2 && !(destroys && missing.Count > 0 && statuses.ContainsKey(silo)))
-            return FindLackOfRoom(leader, voters, missing);
+            return FindLostFolders(voters, missing) ?? FindLackOfRoom(leader, voters, missing);
         return missing.Count > 0
             ? $"the replica on {string.Join(", ", missing)} is down or has not caught up. Start that silo, or wait until it is replaced. "
                 + "If it is gone for good, 'orleans-replication members remove' with that peer id starts the replacement now."
@@ -109,6 +109,17 @@ internal sealed class StopRule(
 
     private static bool HasAlarm(GroupStatus replica, string start) =>
         replica.DiskAlarm.StartsWith(start, StringComparison.Ordinal);
+
+    /// <summary>A voter without its folder still serves, but a restart loses its data. So it does not count as a copy.</summary>
+    private string? FindLostFolders(List<string> voters, List<string> missing)
+    {
+        var serving = voters.Except([silo, .. missing]).ToList();
+        var lost = serving.FindAll(voter => statuses[voter].HasLostFolder);
+        return serving.Count - lost.Count <= voters.Count / 2
+            ? $"the data folder of {string.Join(", ", lost)} is gone, so the data on this silo may be the last copy on a disk. "
+                + "Follow docs/repair/alarms.md#the-data-folder-is-gone first."
+            : null;
+    }
 
     /// <summary>
     /// Anticipates the leader's rule: while a disk is nearly full, a voter that does not answer counts as one without

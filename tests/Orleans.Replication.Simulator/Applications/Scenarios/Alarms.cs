@@ -99,6 +99,24 @@ internal static class Alarms
     }
 
     [Scenario]
+    public static async Task No_silo_may_stop_while_another_one_of_three_has_lost_its_folder(Simulation sim)
+    {
+        var world = new ApplicationWorld(sim, Settings.Default(sim) with { Silos = 3 }, []);
+        await world.StartAsync();
+        var silos = world.Deployment.Silos;
+        var aside = world.Terminal.NewFile();
+        silos[0].Machine.HasLostFolder = true;
+        Directory.Move(silos[0].Machine.Folder, aside);
+        await sim.Delay(Seconds(10));
+
+        var other = await world.Terminal.RequireAsync($"can-stop {silos[1].PeerId} --destroy", "is gone");
+        sim.Require(!other.IsDone, $"One of the last two copies may be destroyed: {other}");
+        await world.Terminal.RequireAsync($"can-stop {silos[0].PeerId} --destroy");
+        Directory.Move(aside, silos[0].Machine.Folder);
+        await world.Deployment.WaitForAsync(silos);
+    }
+
+    [Scenario]
     public static async Task Without_a_majority_status_does_not_call_a_complete_migration_incomplete(Simulation sim)
     {
         var settings = Settings.Default(sim) with { Store = StorePhase.MovingIn };
