@@ -87,7 +87,7 @@ internal sealed class SiloCluster : IAsyncDisposable
 
         async Task<bool> HaveAllJoinedAsync(CancellationToken token)
         {
-            hosts = [.. (await Grains.GetGrain<IManagementGrain>(0).GetHosts(onlyActive: true)).Keys];
+            hosts = [.. (await Grains.GetGrain<IManagementGrain>(0).GetHosts(onlyActive: true, token)).Keys];
             return hosts.Length == _silos.Count;
         }
     }
