@@ -39,9 +39,22 @@ for page in docs/*/*.md; do
   sed -e "s,](\.\./\.\./,]($repository/blob/main/,g" -e 's,](\.\./README\.md,](../index.md,g' "$page" > "$input/${page#docs/}"
 done
 
-printf -- '- name: Manual\n  href: start/\n  topicHref: start/getting-started.md\n- name: API\n  href: api/\n' > "$input/toc.yml"
-awk -F '[][()]' '/^## / { print "- name: " substr($0, 4) "\n  items:" }
-                 /^- \[/ { print "  - name: " $2 "\n    href: ../" $4 }' docs/README.md > "$input/start/toc.yml"
+cat > "$input/toc.yml" <<'END'
+- name: Manual
+  href: start/
+  topicHref: start/getting-started.md
+- name: API
+  href: api/
+- name: For contributors
+  href: internals/
+  topicHref: internals/architecture.md
+END
+
+# The last section of the index becomes the menu for contributors.
+awk -F '[][()]' -v input="$input" '
+  /^## /  { toc = input ($0 == "## For contributors" ? "/internals" : "/start") "/toc.yml"
+            print "- name: " substr($0, 4) "\n  items:" > toc }
+  /^- \[/ { print "  - name: " $2 "\n    href: ../" $4 > toc }' docs/README.md
 
 # The compiler has checked the comments. docfx would warn about each parameter that replaces an inherited one.
 dotnet docfx metadata "$input/docfx.json" --logLevel error

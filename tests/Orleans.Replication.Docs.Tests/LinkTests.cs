@@ -42,8 +42,11 @@ public sealed partial class LinkTests
     {
         var menu = Page.Read("docs/README.md").Lines.Where(line => line.StartsWith("- [", StringComparison.Ordinal))
             .Select(line => $"docs/{Link().Match(line).Groups["target"].Value}");
+        var pages = Page.All.Select(page => page.Path).Where(path => path.Split('/') is ["docs", _, _]);
 
-        Assert.Empty(Page.All.Select(page => page.Path).Where(path => path.Split('/') is ["docs", _, _]).Except(menu));
+        // Few readers need this page, so they reach it through Old versions.
+        Assert.Empty(pages.Except(menu).Except(["docs/operate/upgrade-from-0-1.md"]));
+        Assert.Contains("](upgrade-from-0-1.md)", string.Join('\n', Page.Read("docs/operate/old-versions.md").Lines), StringComparison.Ordinal);
     }
 
     private static string? Check(Page page, string text, string target)
