@@ -46,7 +46,8 @@ public sealed partial class LinkTests
 
         // Few readers need this page, so they reach it through Old versions.
         Assert.Empty(pages.Except(menu).Except(["docs/operate/upgrade-from-0-1.md"]));
-        Assert.Contains("](upgrade-from-0-1.md)", string.Join('\n', Page.Read("docs/operate/old-versions.md").Lines), StringComparison.Ordinal);
+        var oldVersions = string.Join('\n', Page.Read("docs/operate/old-versions.md").Lines);
+        Assert.Contains("](upgrade-from-0-1.md)", oldVersions, StringComparison.Ordinal);
     }
 
     private static string? Check(Page page, string text, string target)

@@ -33,8 +33,8 @@ public sealed class OperatorTests
 
         Assert.DoesNotContain(acts, one => one.Act == AdminAct.Unknown);
         Assert.Equal(
-            "can_stop can_stop+ catalog data.usage folders incarnations led_shards move move+ overview rules settings shards "
-                + "status status+ stores streams",
+            "can_stop can_stop+ catalog data.usage folders incarnations led_shards move move+ overview overview+ rules "
+                + "settings shards status status+ stores streams",
             KindsOf(OperatorRole.Monitor));
         Assert.Equal("backup backup+ data.decode data.read rules.query", KindsOf(OperatorRole.Reader));
         Assert.All(
