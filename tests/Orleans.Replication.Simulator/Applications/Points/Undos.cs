@@ -152,7 +152,7 @@ internal sealed class Undos(Simulation sim, ApplicationWorld world, PointStore s
 
         var lost = it.Store.Files.GetAt(1).Key;
         File.Delete(Path.Combine(it.Store.Folder, lost));
-        await it.RunAsync($"state history purse/ann --from {it.Store.Folder} --since 1d", 3, $"GAP: {lost}", "\"Cents\":91");
+        await it.RunAsync($"state history purse/ann --from {it.Store.Folder} --since 1d", 3, $"GAP: {lost}", "Cents: 90 -> 91");
 
         static string Describe(List<JsonNode> lines) => string.Join(
             ", ", lines.Select(line => $"{line["change"]} {line["name"]} {line["items"] ?? line["value"]?["Cents"]}".Trim()));
