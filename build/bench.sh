@@ -13,7 +13,8 @@
 #     ... --hot-grain                                     storage or against: all callers change one replicated grain, beside an ordinary
 #                                                         and a batching grain on Redis, and one key of etcd
 #     ... --ordinary --callers 16                         storage or against: new grains with the Raft directory as default, as in the README, beside Redis
-#                                                         with Orleans' directory and with a Redis directory; also writes and reads of active grains
+#                                                         with Orleans' directory and with a Redis directory; also writes and reads of active grains.
+#                                                         With --parts new-grains or --parts reads, only the one or the other
 #     ... --warm-up-seconds N                             storage or against: limits the warm-up, which otherwise lasts until the silos compile no more
 #     ... --states 300000 [--read-ms 5]                   storage or against: writes of more states than the caches hold, also with slow disk reads
 #   build/bench.sh hot [--round-trip-ms 1 --flush-ms 1.5] callers in three silos change one state, with and without [BatchedOperations], beside a grain that

@@ -2,7 +2,6 @@ using Microsoft.Extensions.DependencyInjection;
 using Orleans.Concurrency;
 using Orleans.Replication.Benchmarks.Storage;
 using Orleans.Storage;
-using StackExchange.Redis;
 
 namespace Orleans.Replication.Benchmarks.Hot;
 
@@ -47,12 +46,8 @@ internal abstract class RivalGrain<TState> : Grain
         await Task.Yield();
         _next = null;
         await Provider.WriteStateAsync(StateName, this.GetGrainId(), _stored);
-        if (Store != RivalStores.Replicated)
-            return;
-
-        // WAIT is about the writes of its own connection, which the provider shares. One replica makes a majority.
-        var connection = ServiceProvider.GetRequiredKeyedService<IConnectionMultiplexer>(Store);
-        await connection.GetDatabase().ExecuteAsync("WAIT", 1, 0);
+        if (Store == RivalStores.Replicated)
+            await ServiceProvider.GetRequiredKeyedService<ReplicaBarrier>(Store).WaitAsync();
     }
 }
 

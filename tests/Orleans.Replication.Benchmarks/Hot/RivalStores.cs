@@ -1,5 +1,6 @@
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Hosting;
+using Orleans.Replication.Benchmarks.Storage;
 using Orleans.Serialization;
 using Orleans.Storage;
 using StackExchange.Redis;
@@ -29,12 +30,10 @@ internal static class RivalStores
 
     private static void Add(ISiloBuilder silo, string store, ConfigurationOptions redis)
     {
-        IConnectionMultiplexer connection = ConnectionMultiplexer.Connect(redis);
-        silo.Services.AddKeyedSingleton(store, connection);
+        silo.Services.AddKeyedSingleton(store, (_, _) => new ReplicaBarrier(redis));
         silo.AddRedisGrainStorage(store, builder => builder.Configure<Serializer>((options, serializer) =>
         {
             options.ConfigurationOptions = redis;
-            options.CreateMultiplexer = _ => Task.FromResult((connection, true));
             options.GrainStorageSerializer = new OrleansGrainStorageSerializer(serializer);
         }));
     }

@@ -148,7 +148,7 @@ internal sealed record BenchSilo(string Folder, int SiloPort, int GatewayPort, S
                 silo.UseRedisClustering(options => options.ConfigurationOptions = redis);
                 silo.AddRedisGrainDirectory(RedisDirectory, options => options.ConfigurationOptions = redis);
                 var connection = new Lazy<IConnectionMultiplexer>(() => ConnectionMultiplexer.Connect(redis));
-                silo.Services.AddSingleton(_ => connection.Value);
+                silo.Services.AddSingleton(_ => new Storage.ReplicaBarrier(redis));
                 silo.AddRedisGrainStorageAsDefault(options =>
                     (options.ConfigurationOptions, options.CreateMultiplexer) = (redis, _ => Task.FromResult((connection.Value, true))));
                 silo.AddRedisGrainStorage(BinaryStorage, builder => builder.Configure<Serializer>((options, serializer) =>

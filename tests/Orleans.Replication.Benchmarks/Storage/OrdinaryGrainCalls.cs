@@ -14,12 +14,19 @@ internal sealed class OrdinaryGrainCalls(IReadOnlyList<(string Name, SiloCluster
     private const int Lines = 3;
     private const int MaxCallers = 16;
 
-    public IEnumerable<StorageComparison> Compare()
+    /// <param name="isWanted">The part "new-grains" selects the new grains, and "reads" the writes and reads of active ones.</param>
+    public IEnumerable<StorageComparison> Compare(Func<string, bool> isWanted)
     {
-        yield return CompareNew<IOrderGrain, IRedisOrderGrain>(
-            "JSON", grain => grain.Edit(Lines, thenDeactivate: true), grain => grain.Edit(Lines, thenDeactivate: true));
-        yield return CompareNew<IBinaryOrderGrain, IRedisBinaryOrderGrain>(
-            "binary", grain => grain.Edit(Lines, thenDeactivate: true), grain => grain.Edit(Lines, thenDeactivate: true));
+        if (isWanted("new-grains"))
+        {
+            yield return CompareNew<IOrderGrain, IRedisOrderGrain>(
+                "JSON", grain => grain.Edit(Lines, thenDeactivate: true), grain => grain.Edit(Lines, thenDeactivate: true));
+            yield return CompareNew<IBinaryOrderGrain, IRedisBinaryOrderGrain>(
+                "binary", grain => grain.Edit(Lines, thenDeactivate: true), grain => grain.Edit(Lines, thenDeactivate: true));
+        }
+
+        if (!isWanted("reads"))
+            yield break;
         yield return CompareActive("write of an active grain", (grain, value) => grain.Put(value));
         yield return CompareActive("read of an active grain", (grain, _) => grain.Load()) with { Writes = false };
     }

@@ -78,7 +78,7 @@ internal sealed class StorageCommand : Command
         var comparisons = arguments.GetRequiredValue(_settings) is { Length: > 0 } settings ? await systems.CompareSettingsAsync(settings, cancellationToken)
             : arguments.GetValue(_directory) ? await systems.CompareDirectoriesAsync(cancellationToken)
             : arguments.GetValue(_ordinary)
-                ? await systems.CompareOrdinaryGrainsAsync(arguments.GetValue(_against)?.FullName, cancellationToken)
+                ? await systems.CompareOrdinaryGrainsAsync(arguments.GetValue(_against)?.FullName, isWanted, cancellationToken)
             : arguments.GetValue(_hotGrain)
                 ? await systems.CompareHotGrainAsync(arguments.GetValue(_against)?.FullName, isWanted, cancellationToken)
             : arguments.GetValue(_states) is > 0 and var states

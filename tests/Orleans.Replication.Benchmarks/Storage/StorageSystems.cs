@@ -21,6 +21,9 @@ internal sealed class StorageSystems(string folder, LoadSettings load, Delays de
     private const string Apply = "ApplyAsync / etcd put";
     private const string Write = "grain storage write";
 
+    // By default, PostgreSQL parses and plans each statement again, and Npgsql resets a connection after each use.
+    private const string FastNpgsql = "Max Auto Prepare=20;No Reset On Close=true";
+
     private static readonly Dictionary<string, string> Defaults = [];
     private static readonly (int KiB, int Keys, int MaxCallers)[] Sizes = [(4, 1000, 64), (64, 1000, 64), (1024, 64, 16)];
 
@@ -51,7 +54,9 @@ internal sealed class StorageSystems(string folder, LoadSettings load, Delays de
         {
             var postgres = Keep(await PostgresServer.StartAsync(Path.GetDirectoryName(initdb)!, Path.Combine(folder, "postgres"), cancellationToken));
             delays.SlowLinksTo(postgres.Port);
-            var cluster = await StartSilosAsync("postgres-silos", SiloStore.PostgreSql, postgres.ConnectionString, Defaults, () => postgres.ProcessIds, cancellationToken);
+            var connection = $"{postgres.ConnectionString};{FastNpgsql}";
+            var cluster = await StartSilosAsync(
+                "postgres-silos", SiloStore.PostgreSql, connection, Defaults, () => postgres.ProcessIds, cancellationToken);
             writes.Add(cluster.Target<IStoredGrain>("PostgreSQL", load.Keys));
         }
 
@@ -154,14 +159,16 @@ internal sealed class StorageSystems(string folder, LoadSettings load, Delays de
 
     /// <summary>The <see cref="OrdinaryGrainCalls"/>, beside Redis. Orleans' own links are delayed too.</summary>
     /// <param name="program">This program, built from another commit; null for none.</param>
+    /// <param name="isWanted">Of the <see cref="Parts"/>, only new grains and reads apply.</param>
     /// <param name="stop">Ends the wait.</param>
-    public async Task<IReadOnlyList<StorageComparison>> CompareOrdinaryGrainsAsync(string? program, CancellationToken stop)
+    public async Task<IReadOnlyList<StorageComparison>> CompareOrdinaryGrainsAsync(
+        string? program, Func<string, bool> isWanted, CancellationToken stop)
     {
         List<(string Name, SiloCluster Silos)> builds = [("this build", await StartBuildAsync("this build", null))];
         if (program is not null)
             builds.Add(("other build", await StartBuildAsync("other build", program)));
         SiloCluster? rival = null;
-        if (await FindAsync("Redis", "redis-server", "redis-server") is { } redis)
+        if (isWanted("new-grains") && await FindAsync("Redis", "redis-server", "redis-server") is { } redis)
         {
             var server = (await StartRedisServersAsync(redis, replicas: 0, stop))[0];
             var plan = BenchSilo.Plan(Path.Combine(folder, "redis-silos"), 3, SiloStore.Redis, server.ConnectionString);
@@ -170,7 +177,7 @@ internal sealed class StorageSystems(string folder, LoadSettings load, Delays de
 
         foreach (var build in builds)
             await build.Silos.SpreadAsync(load.Keys, stop);
-        return [.. new OrdinaryGrainCalls(builds, rival, load).Compare()];
+        return [.. new OrdinaryGrainCalls(builds, rival, load).Compare(isWanted)];
 
         Task<SiloCluster> StartBuildAsync(string name, string? build) => StartDelayedAsync(
             [.. BenchSilo.Plan(Path.Combine(folder, name), 3).Select(silo => silo with { Program = build, HasRaftDirectory = true })], []);

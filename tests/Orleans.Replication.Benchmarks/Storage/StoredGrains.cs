@@ -1,7 +1,6 @@
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Benchmarks.Silos;
 using Orleans.Storage;
-using StackExchange.Redis;
 
 namespace Orleans.Replication.Benchmarks.Storage;
 
@@ -75,9 +74,7 @@ public sealed class StoredGrain([PersistentState("value")] IPersistentState<Stor
     public async Task PutAndWait(byte[] value)
     {
         await Put(value);
-
-        // WAIT is about the writes of its own connection, which the provider shares.
-        await ServiceProvider.GetRequiredService<IConnectionMultiplexer>().GetDatabase().ExecuteAsync("WAIT", 1, 0);
+        await ServiceProvider.GetRequiredService<ReplicaBarrier>().WaitAsync();
     }
 }
 
