@@ -76,7 +76,7 @@ public sealed class FolderWatchTests : IDisposable
         await using var silo = await StartAsync();
         var watch = NewWatch(silo);
         var group = silo.Replication.GetGroup("billing");
-        Directory.Delete(GroupFolder.PathOf(Data, group.Name), recursive: true);
+        DeleteAtomically(GroupFolder.PathOf(Data, group.Name));
         Assert.NotNull(await CheckAsync(watch));
         group.Replica!.Health.Fail("A flush has failed.", new IOException());
         await Wait.UntilAsync("the replica is closed", () => Task.FromResult(group.Replica is null));
@@ -92,7 +92,7 @@ public sealed class FolderWatchTests : IDisposable
         var reference = new StateReference<int>(GrainId.Create("counter", "one"), "count");
         var state = silo.Services.GetRequiredService<IReplicationGroup>().GetState(reference);
         await state.WriteAsync(1, cancellationToken: Cancelled);
-        Directory.Delete(Data, recursive: true);
+        DeleteAtomically(Data);
 
         var backup = await Record.ExceptionAsync(() => silo.Group.BackupAsync(Stream.Null, Cancelled));
         var snapshot = await Record.ExceptionAsync(() => silo.Group.TakeSnapshotAsync(Cancelled));
@@ -150,6 +150,14 @@ public sealed class FolderWatchTests : IDisposable
             Directory.CreateDirectory(Path.GetDirectoryName(copy)!);
             File.WriteAllBytes(copy, []);
         }
+    }
+
+    /// <summary>A running silo creates files in the background, so a deletion in place can find the folder not empty.</summary>
+    private void DeleteAtomically(string folder)
+    {
+        var aside = _folder.Sub("aside");
+        Directory.Move(folder, aside);
+        Directory.Delete(aside, recursive: true);
     }
 
     private async Task<TestSilo> StartAsync()
