@@ -36,6 +36,8 @@ public sealed class LargestSetTests
         var keys = Enumerable.Range(0, 100 * Count).Select(i => $"{{{i}}}")
             .DistinctBy(key => ShardKey.GetShard(GrainId.Create("any", key), Count)).ToList();
         Assert.Equal(Count, keys.Count);
+        foreach (var key in keys)
+            await Wait.UntilAsync("Orleans has loaded the reminders", () => TrySetAsync(one.GetGrain<IClockGrain>(key)));
         await Parallel.ForEachAsync(keys, new ParallelOptions { MaxDegreeOfParallelism = 16 }, async (key, _) =>
         {
             await other.GetGrain<IReplicatedLedgerGrain>(key).LookAsync();
@@ -43,7 +45,6 @@ public sealed class LargestSetTests
             await one.GetGrain<IShardedBasketGrain>(key).Add(2);
             await one.GetGrain<IVaultGrain>(key).SetAsync(3);
             await one.GetGrain<IAccountGrain>(key).AddAsync(4);
-            await one.GetGrain<IClockGrain>(key).SetAsync(TimeSpan.FromDays(1));
             var (activation, _) = await one.GetGrain<IPreciousGrain>(key).WhoAsync();
 
             var vault = new GrainState<Vault>();
@@ -60,6 +61,23 @@ public sealed class LargestSetTests
         await directory.UnregisterSilos([cluster.Address(0), cluster.Address(1), cluster.Address(2)]);
         foreach (var key in keys)
             Assert.Null(await directory.Lookup(one.GetGrain<IPreciousGrain>(key).GetGrainId()));
+    }
+
+    /// <summary>
+    /// At its start, each silo reads its 30 ranges of the hash ring from each shard. Orleans lets a new reminder wait for
+    /// these reads for only 20 s, and then asks for a retry.
+    /// </summary>
+    private static async Task<bool> TrySetAsync(IClockGrain clock)
+    {
+        try
+        {
+            await clock.SetAsync(TimeSpan.FromDays(1));
+            return true;
+        }
+        catch (OrleansException error) when (error.Message.Contains("is still initializing", StringComparison.Ordinal))
+        {
+            return false;
+        }
     }
 
     private static void Configure(ISiloBuilder silo)
