@@ -23,9 +23,6 @@ internal sealed class ConnectionProgress(TimeProvider time)
     private long _unreportedBytes;
     private bool _hasNotices;
 
-    /// <summary>True while large requests may still be arriving at a peer that sends no notices.</summary>
-    public bool MayBeMoving => _underWay.TryPeek(out var first) && Since(Math.Max(_movedAt, first.AddedAt)) < Allowance;
-
     private TimeSpan Allowance => _hasNotices ? TimeSpan.Zero : TimeSpan.FromSeconds(_unreportedBytes / SlowestBytesPerSecond);
 
     public void OnConnected() => _movedAt = time.GetTimestamp();

@@ -70,7 +70,7 @@ internal sealed class PeerChannel(
     /// True if, within this time, the peer has received new bytes of a large message on this channel's connection, or has reported
     /// that it works on a request. Answers to small requests do not count: they also pass a link that loses all large packets.
     /// </summary>
-    public bool HasProgressedWithin(TimeSpan span) => link.Pace.HasProgressedWithin(span) || _current?.Connection.MayBeMoving == true;
+    public bool HasProgressedWithin(TimeSpan span) => link.Pace.HasProgressedWithin(span);
 
     /// <summary>Closes the channel on both sides. Its requests fail. The next request opens it again, with a higher number.</summary>
     public void Reset()

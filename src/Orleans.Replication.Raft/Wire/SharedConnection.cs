@@ -49,16 +49,6 @@ internal sealed class SharedConnection(LinkPace pace, TimeProvider time)
     /// <summary>The round trip of the link; null if it is unknown.</summary>
     public TimeSpan? RoundTrip => IsOpen ? _roundTrips.Shortest : null;
 
-    /// <inheritdoc cref="ConnectionProgress.MayBeMoving"/>
-    public bool MayBeMoving
-    {
-        get
-        {
-            lock (_gate)
-                return IsOpen && _progress.MayBeMoving;
-        }
-    }
-
     /// <summary>Connects, and runs until the connection has ended and is released. Never throws. Requests can be sent as soon as this method has returned its task.</summary>
     public async Task RunAsync(IConnectionFactory connections, EndPoint peer, Hello hello)
     {

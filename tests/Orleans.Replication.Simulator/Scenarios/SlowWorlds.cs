@@ -141,6 +141,41 @@ internal static class SlowWorlds
         await cluster.RequireWriteAsync([followers[1]], Seconds(50), bytes: 1500);
     }
 
+    /// <summary>At cluster version 2, a large entry is sent whole. The retries to the two followers never pause together.</summary>
+    [Scenario]
+    public static async Task A_leader_that_sends_only_small_messages_gives_way_at_cluster_version_2(Simulation sim)
+    {
+        var cluster = await StartAtVersion2Async(sim);
+        var (leader, followers) = (cluster.Leader, cluster.Followers);
+        followers[1].Machine.Kill();
+        foreach (var link in sim.Network.LinksOf(leader.Machine))
+            link.Fault = LinkFault.DropsLarge;
+        await cluster.TryWriteAsync([leader], Ms(2500), bytes: 1_000_000);
+        await followers[1].StartAsync();
+        await cluster.RequireWriteAsync(followers, Seconds(120), bytes: 1500);
+    }
+
+    /// <summary>The messages to both followers have failed, but their retries arrive. So the leader must not give way.</summary>
+    [Scenario]
+    public static async Task A_large_write_crosses_a_slow_link_at_cluster_version_2_while_the_followers_restart(Simulation sim)
+    {
+        var cluster = await StartAtVersion2Async(sim);
+        var (leader, history) = (cluster.Leader, cluster.Groups[cluster.FirstGroup].History);
+        sim.Network.Megabits = 1;
+        var id = history.BeginWrite(LargeBytes);
+        _ = leader.CallAsync(group => group.ProposeAsync(LedgerTable.Write(id, LargeBytes)).AsTask());
+        foreach (var follower in cluster.Followers)
+        {
+            await sim.Delay(Seconds(4));
+            follower.Machine.Kill();
+            await sim.Delay(Seconds(2));
+            await follower.StartAsync();
+        }
+
+        await cluster.RequireWriteAsync(cluster.Followers, Seconds(120));
+        sim.Require(history.Contains(id), "The large write was not applied.");
+    }
+
     [Scenario]
     public static async Task A_leader_with_a_hanging_disk_gives_way(Simulation sim)
     {
@@ -204,5 +239,16 @@ internal static class SlowWorlds
         await cluster.RequireWriteAsync([leader], limit);
         leader.Machine.Kill();
         await cluster.RequireWriteAsync(followers, limit);
+    }
+
+    private static async Task<Cluster> StartAtVersion2Async(Simulation sim)
+    {
+        var cluster = new Cluster(sim, new());
+        foreach (var member in cluster.Members)
+            member.Speaks = ClusterVersions.Unstated;
+        await Task.WhenAll(cluster.Members.Select(member => member.StartAsync()));
+        foreach (var member in cluster.Members)
+            await cluster.RequireWriteAsync([member], Seconds(10));
+        return cluster;
     }
 }
