@@ -18,6 +18,7 @@ internal sealed class StreamEnd : DefaultConnectionContext, IDuplexPipe
     private readonly CancellationTokenSource _closed = new();
     private readonly Action _forget;
     private readonly Action _receive;
+    private readonly long _createdAtStep;
     private TaskCompletionSource? _room;
     private TimeSpan _lastArrival;
     private long _unsentBytes;
@@ -34,6 +35,7 @@ internal sealed class StreamEnd : DefaultConnectionContext, IDuplexPipe
         (_sim, _process, Link, _receive) = (sim, process, link, Receive);
         (Transport, Output, RemoteEndPoint) = (this, new Writer(this), new DnsEndPoint(link.To.Id, 0));
         ConnectionClosed = _closed.Token;
+        _createdAtStep = sim.Scheduler.Steps;
         sim.Network.OpenStreams++;
         _forget = process.OnKill(OnKilled);
     }
@@ -58,6 +60,12 @@ internal sealed class StreamEnd : DefaultConnectionContext, IDuplexPipe
 
     /// <summary>The unsent bytes of the oldest write.</summary>
     public int NextWriteBytes => _unsent.TryPeek(out var next) ? next.Bytes.Length - _offset : 0;
+
+    /// <summary>
+    /// A server that stops aborts its connections in the order of their hash codes. The default hash code differs between
+    /// two runs of a seed.
+    /// </summary>
+    public override int GetHashCode() => _createdAtStep.GetHashCode();
 
     public override void Abort(ConnectionAbortedException abortReason)
     {
