@@ -1,7 +1,9 @@
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using Orleans.Replication.Internals;
+using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Model;
 using Orleans.Runtime;
 
@@ -13,7 +15,7 @@ namespace Orleans.Replication.Hosting;
 /// and only while the container is being disposed, when the silo can no longer record its end.
 /// </summary>
 internal sealed partial class SiloHost(
-    IHost inner, SiloHost.Progress progress, InternalParts parts, [SiloClock] TimeProvider time,
+    IHost inner, SiloHost.Progress progress, InternalParts parts, LifecycleLoops loops, [SiloClock] TimeProvider time,
     ILoggerFactory loggers) : IHost,
     IAsyncDisposable
 {
@@ -37,6 +39,7 @@ internal sealed partial class SiloHost(
         if (host?.ImplementationFactory is not { } create)
             return;
         StartCheck.AddTo(services, SiloEnd.Check);
+        services.TryAddSingleton<LifecycleLoops>();
         var progress = new Progress();
         services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(progress);
         services[services.IndexOf(host)] = ServiceDescriptor.Singleton<IHost>(
@@ -69,6 +72,9 @@ internal sealed partial class SiloHost(
         if (Interlocked.Exchange(ref _isDisposed, 1) != 0)
             return;
         await EndSiloAsync(new CancellationToken(canceled: true)).ConfigureAwait(false);
+
+        // A silo that could not be stopped still runs loops, which would write to its data folder after the lock is released.
+        await loops.StopRemainingAsync().WaitAsync(Grace, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (inner is IAsyncDisposable disposable)
             await disposable.DisposeAsync().ConfigureAwait(false);
         else

@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using Microsoft.Extensions.Logging;
 using Orleans.Replication.Model;
 using Orleans.Replication.Raft.Diagnostics;
@@ -9,6 +10,7 @@ namespace Orleans.Replication.Lifecycle;
 internal sealed class LifecycleLoops(ILoggerFactory loggers, [SiloClock] TimeProvider time)
 {
     private readonly Loops _loops = new("this silo", loggers.CreateLogger(LogCategories.LifecycleLoops), time);
+    private readonly ConcurrentQueue<Func<Task>> _stops = [];
 
     /// <inheritdoc cref="Loops.Problem"/>
     public string? Problem => _loops.Problem;
@@ -25,19 +27,22 @@ internal sealed class LifecycleLoops(ILoggerFactory loggers, [SiloClock] TimePro
     {
         var stopping = new CancellationTokenSource();
         var running = Task.CompletedTask;
-        lifecycle.Subscribe(
-            name,
-            stage,
-            _ =>
-            {
-                running = Task.Run(() => _loops.Run(name, loop, stopping.Token), CancellationToken.None);
-                return Task.CompletedTask;
-            },
-            async _ =>
-            {
-                await stopping.CancelAsync().ConfigureAwait(false);
-                await running.ConfigureAwait(false);
-                stopping.Dispose();
-            });
+        _stops.Enqueue(StopAsync);
+        lifecycle.Subscribe(name, stage, _ => StartAsync(), _ => StopAsync());
+
+        Task StartAsync()
+        {
+            running = Task.Run(() => _loops.Run(name, loop, stopping.Token), CancellationToken.None);
+            return Task.CompletedTask;
+        }
+
+        async Task StopAsync()
+        {
+            await stopping.CancelAsync().ConfigureAwait(false);
+            await running.ConfigureAwait(false);
+        }
     }
+
+    /// <summary>Stops the subscribed loops that the silo's stop has not reached, and waits until they have ended.</summary>
+    public Task StopRemainingAsync() => Task.WhenAll(_stops.Select(stop => stop()));
 }

@@ -4,6 +4,7 @@ using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Hosting;
 using Orleans.Replication.Internals;
+using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Providers.Storage.Moves;
 using Orleans.Replication.Tests.Architecture;
 using Orleans.Replication.Tests.Cluster.Stores;
@@ -69,6 +70,21 @@ public sealed class MissingPartsTests : IDisposable
     }
 
     [Fact]
+    public async Task A_silo_that_cannot_be_stopped_ends_its_loops_when_it_is_disposed()
+    {
+        var silo = Create(new MissingPart(NamesOf(typeof(SiloEnd)).Single()), silo => silo
+            .AddStartupTask((_, _) => throw new InvalidDataException(), ServiceLifecycleStage.ApplicationServices)
+            .Services.AddSingleton<SlowLoop>()
+            .AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(services => services.GetRequiredService<SlowLoop>()));
+        var loop = silo.Services.GetRequiredService<SlowLoop>();
+
+        await using (silo)
+            await Assert.ThrowsAsync<InvalidDataException>(() => silo.StartAsync(TestContext.Current.CancellationToken));
+
+        Assert.True(loop.HasEnded);
+    }
+
+    [Fact]
     public async Task A_test_cluster_works_and_warns_that_it_keeps_its_folders()
     {
         var missing = new MissingPart(NamesOf(typeof(TestClusterPorts)).Single());
@@ -129,5 +145,21 @@ public sealed class MissingPartsTests : IDisposable
         var missing = new MissingPart(part);
         await using var silo = Create(missing, configure);
         await missing.AssertRefusesAsync(() => silo.StartAsync(TestContext.Current.CancellationToken));
+    }
+
+    /// <summary>Needs a moment to end after it is cancelled, like a loop that is writing a file.</summary>
+    private sealed class SlowLoop(LifecycleLoops loops) : ILifecycleParticipant<ISiloLifecycle>
+    {
+        public bool HasEnded { get; private set; }
+
+        public void Participate(ISiloLifecycle observer) =>
+            loops.Subscribe(observer, nameof(SlowLoop), ReplicationStages.Host, RunAsync);
+
+        private async Task RunAsync(CancellationToken stopping)
+        {
+            await Task.Delay(Timeout.Infinite, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await Task.Delay(TimeSpan.FromMilliseconds(200), CancellationToken.None);
+            HasEnded = true;
+        }
     }
 }
