@@ -22,7 +22,7 @@ internal static class StateRuleBreaks
         new("index: queries ignore the phase", typeof(IndexHeader), nameof(IndexHeader.Phase), nameof(ReadyForQueries),
             Of(nameof(Indexes.A_late_step_of_a_build_has_no_effect))),
         new("index: queries ignore gates", typeof(RecordScan), "RequireSubject", nameof(Nothing),
-            Of(nameof(Indexes.A_client_that_knows_the_former_place_finds_moved_states))),
+            Of(nameof(Indexes.A_silo_with_an_outdated_catalog_finds_moved_states))),
         new("index: steps expect no version", typeof(IndexTable), nameof(IndexTable.ToCommand), nameof(WithAnyVersion),
             Of(nameof(Indexes.A_late_step_of_a_build_has_no_effect))),
         new("index: skipped states are not recorded", typeof(Selection), nameof(Selection.Problem), nameof(NoProblem),

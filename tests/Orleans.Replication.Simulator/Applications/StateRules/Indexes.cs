@@ -182,6 +182,28 @@ internal static class Indexes
         }
     }
 
+    /// <summary>Until a silo learns of a move, only the former group's gate prevents a wrong answer.</summary>
+    [Scenario]
+    public static async Task A_silo_with_an_outdated_catalog_finds_moved_states(Simulation sim)
+    {
+        var it = await RuledCluster.StartAsync(sim, settings => settings with { Expiry = Never });
+        await it.WriteAsync("a", false, "x");
+        await it.RequireHitsAsync(false, "x:a");
+        var silo = it.Silos[0];
+        var outdated = await silo.CallAsync(services => Task.FromResult(services.GetRequiredService<DataRoutes>().View));
+        await it.World.Terminal.RequireAsync($"move storage/Default --to {Settings.Group} --yes");
+        await it.WriteAsync("b", false, "y");
+
+        var page = await silo.CallAsync(services =>
+        {
+            services.GetRequiredService<DataRoutes>().View = outdated;
+            return services.GetRequiredService<IStateIndexes>().QueryAsync(VisitorGrain.IndexOf(false), new());
+        });
+
+        var hits = string.Join(' ', page.Hits.Select(hit => $"{hit.Key}:{hit.Grain.Key}"));
+        sim.Require(hits == "x:a y:b", $"The index has '{hits}' instead of both states.");
+    }
+
     [Scenario]
     public static async Task A_query_fails_while_the_catalog_names_a_wrong_place(Simulation sim)
     {
