@@ -23,6 +23,9 @@ public sealed class YamuxSocketTests : IAsyncLifetime
         _dialler = new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
         await _dialler.ConnectAsync(server.LocalEndPoint!, _cancellation);
         _listener = await server.AcceptAsync(_cancellation);
+
+        // As in the host. Otherwise each answer can wait 40 ms for the delayed acknowledgement of the frame before it.
+        _dialler.NoDelay = _listener.NoDelay = true;
         _pair = SessionPair.Start(Duplex(_dialler), Duplex(_listener));
     }
 
