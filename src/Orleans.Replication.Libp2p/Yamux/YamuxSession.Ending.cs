@@ -85,6 +85,10 @@ internal sealed partial class YamuxSession
         }
     }
 
+    /// <summary>Calls <see cref="Cancel"/> when the session ends; at once if it has ended.</summary>
+    internal CancellationTokenRegistration CancelAtEnd(CancellationTokenSource source) =>
+        Closed.UnsafeRegister(state => Cancel((CancellationTokenSource)state!), source);
+
     private async Task RunAsync()
     {
         // The loops never throw: each error ends the session and becomes its reason.

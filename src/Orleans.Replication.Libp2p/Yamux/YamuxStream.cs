@@ -20,6 +20,7 @@ internal sealed partial class YamuxStream : IDuplexPipe, IDisposable, IAsyncDisp
     private readonly StreamOutput _output;
     private Exception? _failure;
     private CancellationTokenSource? _closedSource;
+    private CancellationTokenRegistration _sessionEnd;
     private bool _isClosed;
     private bool _isGone;
     private bool _holdsAckSlot;
@@ -63,9 +64,14 @@ internal sealed partial class YamuxStream : IDuplexPipe, IDisposable, IAsyncDisp
         {
             lock (_session.Gate)
             {
-                if (_closedSource is null && _isClosed)
+                if (_closedSource is not null)
+                    return _closedSource.Token;
+                if (_isClosed || (_isGone && _session.IsOver))
                     return new(canceled: true);
-                return (_closedSource ??= new()).Token;
+
+                _closedSource = new();
+                FollowSessionEnd();
+                return _closedSource.Token;
             }
         }
     }
@@ -73,7 +79,8 @@ internal sealed partial class YamuxStream : IDuplexPipe, IDisposable, IAsyncDisp
     internal long LastBurst { get; set; } = long.MinValue / 2;
 
     /// <summary>
-    /// Ends the stream immediately in both directions and informs the peer. Does not wait. Does nothing when the stream has already ended.
+    /// Ends the stream immediately in both directions and informs the peer. Does not wait. When the stream has already ended, this only
+    /// cancels <see cref="Closed"/>.
     /// </summary>
     public void Reset(uint code = 0) => Reset(code, new StreamResetException(code, isRemote: false));
 
@@ -150,8 +157,13 @@ internal sealed partial class YamuxStream : IDuplexPipe, IDisposable, IAsyncDisp
                 Leave();
             }
 
-            if (_failure is not null || _isGone)
+            if (_failure is not null)
                 return;
+            if (_isGone)
+            {
+                _session.Cancel(MarkClosed()); // The callbacks run on another thread, without the gate.
+                return;
+            }
 
             _failure = reason;
             // When another thread is copying from or to a pipe, that thread completes the pipe afterwards. Its buffers must not return to the pool
@@ -200,9 +212,10 @@ internal sealed partial class YamuxStream : IDuplexPipe, IDisposable, IAsyncDisp
         if (_failure is not null || !_finSent || !_remoteFinished)
             return null;
 
+        var closed = _inputCompleted ? MarkClosed() : null;
         if (_inputCompleted || _window.UnreadBytes == 0)
             Leave();
-        return _inputCompleted ? MarkClosed() : null;
+        return closed;
     }
 
     /// <summary>Removes the stream from the session. Later frames for its id are skipped. The caller must hold the gate.</summary>
@@ -215,6 +228,17 @@ internal sealed partial class YamuxStream : IDuplexPipe, IDisposable, IAsyncDisp
         ReturnAckSlot();
         _window.Release();
         _session.Forget(this);
+        FollowSessionEnd();
+    }
+
+    /// <summary>
+    /// A session ends only the streams that it still has. A finished stream leaves earlier, so its <see cref="Closed"/> follows the session's
+    /// token until the application completes the input. The caller must hold the gate.
+    /// </summary>
+    private void FollowSessionEnd()
+    {
+        if (_isGone && !_isClosed && _closedSource is not null)
+            _sessionEnd = _session.CancelAtEnd(_closedSource);
     }
 
     private void ReturnAckSlot()
@@ -232,6 +256,7 @@ internal sealed partial class YamuxStream : IDuplexPipe, IDisposable, IAsyncDisp
             return null;
 
         _isClosed = true;
+        _sessionEnd.Unregister();
         return _closedSource;
     }
 }

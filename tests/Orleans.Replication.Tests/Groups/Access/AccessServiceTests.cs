@@ -143,6 +143,29 @@ public sealed class AccessServiceTests : IAsyncLifetime
         Assert.Equal(FailureKind.Malformed, response?.Failure.Kind);
     }
 
+    [Fact]
+    public async Task The_silo_stops_after_a_caller_has_ended_a_large_request_just_where_the_silo_stops_reading()
+    {
+        const int PayloadBytes = 100 << 10;
+        const int DiscardedBytes = (8 << 10) + AccessProtocol.RequestOverheadBytes + (64 << 10);
+        var request = new AccessRequest { Propose = new() { Payload = ByteString.CopyFrom(new byte[PayloadBytes]) } };
+        var frame = MessageStream.Frame(Hello, request);
+        var headBytes = frame.Length - request.CalculateSize();
+        await ConnectAsync();
+        var protocol = new ProtocolId(RpcExchange<AccessResponse>.Protocol);
+        await using var stream = await _stranger.NewStreamAsync(SiloId, protocol, Cancelled);
+        await stream.Output.WriteAsync(frame.AsMemory(0, headBytes + DiscardedBytes), Cancelled);
+        var response = await new MessageStream(stream).ReadAsync<AccessResponse>(AccessResponse.MaxBytes, Cancelled);
+        Assert.Equal(FailureKind.Malformed, response?.Failure.Kind);
+
+        // The pause lets the silo read the last byte before the end arrives. The next answer shows that the end has arrived.
+        await Task.Delay(200, Cancelled);
+        await stream.Output.CompleteAsync();
+        Assert.NotNull((await AskAsync(Hello, Read)).Read);
+
+        await _silo.StopAsync();
+    }
+
     [Theory]
     [InlineData("/orleans-replication/raft/1.0.0")]
     [InlineData("/orleans-replication/group/1.0.0")]
