@@ -11,7 +11,7 @@ using Orleans.Replication.Libp2p.Yamux;
 namespace Orleans.Replication.Libp2p;
 
 /// <summary>A secured connection with one peer. It carries many streams. The <see cref="Libp2pHost"/> creates and closes it.</summary>
-[SuppressMessage("Design", "CA1001", Justification = "The host awaits RunAsync, which disposes all fields.")]
+[SuppressMessage("Design", "CA1001", Justification = "RunAsync disposes the fields that hold resources.")]
 public sealed class Libp2pConnection
 {
     /// <summary>Time limit for closing a displaced connection, so that a peer that reads nothing cannot keep its memory allocated.</summary>
@@ -21,7 +21,10 @@ public sealed class Libp2pConnection
     private readonly SecureConnection _secured;
     private readonly YamuxSession _session;
     private readonly SwarmContext _swarm;
+
+    /// <summary>Never disposed: another thread may still be in <see cref="BeginClose"/> when the connection has ended.</summary>
     private readonly CancellationTokenSource _handlersCancelled = new();
+
     private readonly TaskCompletionSource _ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly CancellationToken _closingToken;
     private bool _isRedundant;
@@ -293,7 +296,6 @@ public sealed class Libp2pConnection
             if (Error is TimeoutException)
                 _transport.Abandon();
             _transport.Dispose();
-            _handlersCancelled.Dispose();
         }
     }
 }
