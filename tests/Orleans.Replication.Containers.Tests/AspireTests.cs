@@ -1,5 +1,6 @@
 using Aspire.Hosting.ApplicationModel;
 using Aspire.Hosting.Testing;
+using Orleans.Replication.Testing.Silos;
 
 namespace Orleans.Replication.Containers.Tests;
 
@@ -9,6 +10,9 @@ public sealed class AspireTests : IDisposable
     private static readonly TimeSpan Deadline = TimeSpan.FromMinutes(4);
 
     private readonly DirectoryInfo _store = Directory.CreateTempSubdirectory("aspire-");
+
+    /// <summary>Not the default, because single silos of other tests take port 4001 when it is free.</summary>
+    private readonly int _firstPort = TakeThreePortsInARow();
 
     public void Dispose() => _store.Delete(recursive: true);
 
@@ -24,13 +28,24 @@ public sealed class AspireTests : IDisposable
         Assert.Equal("10", await RunAsync(silos => ReadAsync(silos[1])));
     }
 
+    private static int TakeThreePortsInARow()
+    {
+        while (true)
+        {
+            var ports = FreePorts.Take(3);
+            if (ports[2] == ports[0] + 2)
+                return ports[0];
+        }
+    }
+
     private static Task<string> ReadAsync(HttpClient silo) => silo.GetStringAsync(new Uri("stock/apples", UriKind.Relative));
 
     private async Task<string> RunAsync(Func<HttpClient[], Task<string>> use)
     {
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(TestContext.Current.CancellationToken);
         deadline.CancelAfter(Deadline);
-        await using var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.AppHost>(deadline.Token);
+        string[] arguments = [$"--FirstRaftPort={_firstPort}"];
+        await using var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.AppHost>(arguments, deadline.Token);
         builder.Configuration["Aspire:Store:Path"] = _store.FullName;
         await using var app = await builder.BuildAsync(deadline.Token);
         await app.StartAsync(deadline.Token);

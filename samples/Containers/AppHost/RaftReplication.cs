@@ -1,5 +1,6 @@
 using System.Net.Sockets;
 using Aspire.Hosting.Orleans;
+using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 
 namespace Aspire.Hosting;
@@ -17,7 +18,7 @@ internal static class RaftReplicationExtensions
 /// <summary>Gives all silos the same <c>Discovery</c>, <c>Voters</c> and <c>ClusterSecret</c>, and each silo a port and a data folder of its own.</summary>
 internal sealed class RaftReplication(OrleansService cluster) : IProviderConfiguration
 {
-    private const int FirstPort = 4001;
+    private readonly int _firstPort = cluster.Builder.Configuration.GetValue("FirstRaftPort", 4001);
 
     private readonly List<string> _names = [];
 
@@ -27,7 +28,7 @@ internal sealed class RaftReplication(OrleansService cluster) : IProviderConfigu
 
     public void ConfigureResource<T>(IResourceBuilder<T> resourceBuilder, string configSectionPath) where T : IResourceWithEnvironment
     {
-        var port = FirstPort + _names.Count;
+        var port = _firstPort + _names.Count;
         _names.Add($"localhost:{port}");
         resourceBuilder.WithAnnotation(new EndpointAnnotation(ProtocolType.Tcp, name: "raft", port: port, targetPort: port, isProxied: false));
 
