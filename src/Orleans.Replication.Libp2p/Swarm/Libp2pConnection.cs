@@ -26,7 +26,6 @@ public sealed class Libp2pConnection
     private readonly CancellationTokenSource _handlersCancelled = new();
 
     private readonly TaskCompletionSource _ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private readonly CancellationToken _closingToken;
     private bool _isRedundant;
     private YamuxErrorCode _closeCode = YamuxErrorCode.Normal;
     private bool _closing;
@@ -45,7 +44,6 @@ public sealed class Libp2pConnection
         _secured = secured;
         _session = session;
         _swarm = swarm;
-        _closingToken = _handlersCancelled.Token;
         Direction = direction;
         Security = security;
         OpenedAt = swarm.Time.GetUtcNow();
@@ -272,10 +270,10 @@ public sealed class Libp2pConnection
     {
         try
         {
-            while (await _session.AcceptStreamAsync(_closingToken).ConfigureAwait(false) is { } stream)
-                _ = Background.Run(() => InboundStreams.ServeAsync(stream, _closingToken));
+            while (await _session.AcceptStreamAsync(_handlersCancelled.Token).ConfigureAwait(false) is { } stream)
+                _ = Background.Run(() => InboundStreams.ServeAsync(stream, _handlersCancelled.Token));
         }
-        catch (OperationCanceledException) when (_closingToken.IsCancellationRequested)
+        catch (OperationCanceledException) when (_handlersCancelled.IsCancellationRequested)
         {
             // This side closes the connection.
         }
