@@ -4,6 +4,7 @@ using Orleans.Replication.Groups.Tables;
 using Orleans.Serialization.Buffers;
 using Orleans.Serialization.Codecs;
 using Orleans.Serialization.Session;
+using Orleans.Serialization.WireProtocol;
 
 namespace Orleans.Replication.Groups.States;
 
@@ -22,6 +23,10 @@ internal static class BinaryDecoder
     private const byte FirstReferenceTag = 0xC0;
     private const byte LastReferenceTag = 0xDF;
 
+    private const string NoReplay =
+        "The value has a member that this build lacks, and a codec that calls ForkFrom. Orleans cannot read both together. "
+        + "Add that member again, or let the codec read without ForkFrom.";
+
     /// <summary>Decodes a value that any build may have written.</summary>
     public static T? Decode<T>(SerializerSessionPool sessions, ReadOnlyMemory<byte> bytes) =>
         Decode(sessions, sessions.CodecProvider.GetCodec<T>(), new(bytes));
@@ -31,26 +36,33 @@ internal static class BinaryDecoder
     public static T? Decode<T>(
         SerializerSessionPool sessions, IFieldCodec<T> codec, in ReadOnlySequence<byte> bytes, List<Type?>? classes = null)
     {
-        WatchedBytes? watched = null;
+        SkippedFields? skipped = null;
+        T? first = default;
+        Exception? failure = null;
         try
         {
             using var session = sessions.GetSession();
             classes?.ForEach(session.ReferencedTypes.RecordReferencedType);
             if (bytes.IsSingleSegment && !bytes.FirstSpan.ContainsAnyInRange(FirstReferenceTag, LastReferenceTag))
                 return DecodeOwn(session, codec, bytes.FirstSpan);
-            watched = WatchedBytes.Over(bytes, out var input);
-            var reader = Reader.Create(input, session);
-            var value = codec.ReadValue(ref reader, reader.ReadFieldHeader());
-            if (!watched.HasGoneBack)
-                return value;
+            skipped = new(session.ReferencedObjects);
+            var reader = Reader.Create(WatchedBytes.Over(bytes, skipped), session);
+            first = codec.ReadValue(ref reader, reader.ReadFieldHeader());
+            if (!skipped.IsAnyRead())
+                return first;
         }
         catch (Exception error) when (error is not OutOfMemoryException)
         {
-            if (watched?.HasGoneBack != true && !ClassNames.HasRefused(sessions, bytes.Whole().Span))
+            if (skipped?.MayBeRead != true && !ClassNames.HasRefused(sessions, bytes.Whole().Span))
                 throw;
+            failure = error;
         }
 
-        return DecodeGuarded(sessions, codec, bytes.Whole(), classes);
+        if (TryReplay(sessions, codec, bytes.Whole(), classes, out var replayed))
+            return replayed;
+
+        // Without a replay, Orleans' result is all there is. Its classes are right unless it has counted a name twice.
+        return failure is null && !skipped!.NameClass ? first : throw new InvalidDataException(NoReplay, failure);
     }
 
     /// <summary>Decodes a value that this process has just written, so that no member is skipped.</summary>
@@ -91,43 +103,87 @@ internal static class BinaryDecoder
         }
     }
 
+    /// <returns>False if a codec has forked its reader. All readers of a stream share one position, so it may have misread.</returns>
+    private static bool TryReplay<T>(
+        SerializerSessionPool sessions, IFieldCodec<T> codec, ReadOnlyMemory<byte> bytes, List<Type?>? classes, out T? value)
+    {
+        using var session = sessions.GetSession();
+        classes?.ForEach(session.ReferencedTypes.RecordReferencedType);
+        using var stream = new ReplayStream(bytes, session);
+        try
+        {
+            var reader = Reader.Create(stream, session);
+            value = codec.ReadValue(ref reader, reader.ReadFieldHeader());
+        }
+        catch (Exception error) when (stream.IsForked && error is not OutOfMemoryException)
+        {
+            value = default;
+        }
+
+        return !stream.IsForked;
+    }
+
     /// <summary>
-    /// A piece of a value that notices when a reader goes back. Orleans requests the span of each piece once, and again
-    /// only to read a member that it has skipped. A request for another reason would cost time, but change no result.
+    /// The fields that Orleans had skipped when a reader was forked. Orleans forks to read such a field after all, and then
+    /// replaces its marker. A codec of the application may fork too, for example to look ahead, and replaces none.
     /// </summary>
-    /// <param name="first">The first piece of the value; null for that piece itself.</param>
-    private sealed class WatchedBytes(ReadOnlyMemory<byte> bytes, WatchedBytes? first) : MemoryManager<byte>
+    private sealed class SkippedFields(ReferencedObjectCollection objects)
+    {
+        private List<uint>? _numbers;
+        private uint _lastSeen;
+
+        public bool MayBeRead => _numbers is not null;
+
+        /// <summary>True if one of them has the name of a class.</summary>
+        public bool NameClass { get; private set; }
+
+        /// <summary>Looks at each field once, however often a reader is forked.</summary>
+        public void OnFork()
+        {
+            while (_lastSeen < objects.CurrentReferenceId)
+            {
+                _lastSeen++;
+                if (objects.TryGetReferencedObject(_lastSeen) is not UnknownFieldMarker marker)
+                    continue;
+                _numbers ??= [];
+                _numbers.Add(_lastSeen);
+                NameClass |= marker.Field.Tag.SchemaType == SchemaType.Encoded;
+            }
+        }
+
+        /// <summary>Call it after the read, and before the session is reset.</summary>
+        public bool IsAnyRead() =>
+            _numbers is not null && _numbers.Exists(number => objects.TryGetReferencedObject(number) is not UnknownFieldMarker);
+    }
+
+    /// <summary>
+    /// A piece of a value that notices when a reader is forked. A reader requests the span of each piece once, so a second
+    /// request comes from a fork. A request for another reason would cost time, but change no result.
+    /// </summary>
+    private sealed class WatchedBytes(ReadOnlyMemory<byte> bytes, SkippedFields skipped) : MemoryManager<byte>
     {
         private bool _isRequested;
 
-        /// <summary>Only the first piece has this, for the whole value.</summary>
-        public bool HasGoneBack { get; private set; }
-
         public override Memory<byte> Memory => CreateMemory(bytes.Length);
 
-        /// <summary>Returns the first piece. Copies no bytes.</summary>
-        /// <param name="watched">The same bytes, for the reader.</param>
-        public static WatchedBytes Over(in ReadOnlySequence<byte> value, out ReadOnlySequence<byte> watched)
+        /// <summary>Returns the same bytes, for the reader. Copies none.</summary>
+        public static ReadOnlySequence<byte> Over(in ReadOnlySequence<byte> value, SkippedFields skipped)
         {
-            var first = new WatchedBytes(value.First, first: null);
+            var first = new WatchedBytes(value.First, skipped).Memory;
             if (value.IsSingleSegment)
-            {
-                watched = new(first.Memory);
-                return first;
-            }
+                return new(first);
 
-            var start = new Segment(first.Memory, position: 0);
+            var start = new Segment(first, position: 0);
             var end = start;
             foreach (var piece in value.Slice(value.First.Length))
-                end = end.Append(new WatchedBytes(piece, first).Memory);
-            watched = new(start, 0, end, end.Memory.Length);
-            return first;
+                end = end.Append(new WatchedBytes(piece, skipped).Memory);
+            return new(start, 0, end, end.Memory.Length);
         }
 
         public override Span<byte> GetSpan()
         {
             if (_isRequested)
-                (first ?? this).HasGoneBack = true;
+                skipped.OnFork();
             _isRequested = true;
             return MemoryMarshal.AsMemory(bytes).Span;
         }

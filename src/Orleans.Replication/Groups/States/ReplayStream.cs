@@ -61,6 +61,9 @@ internal sealed class ReplayStream(ReadOnlyMemory<byte> source, SerializerSessio
     /// <summary>Like <see cref="Position"/>, but it stays after the reference during a replay.</summary>
     public long Progress => _replays.Count > 0 ? _replays[0].ReturnTo : _at;
 
+    /// <summary>True if a codec has forked its reader. Orleans itself seeks only forward from the current position.</summary>
+    public bool IsForked { get; private set; }
+
     private ReferencedObjectCollection Objects => session.ReferencedObjects;
 
     public override int ReadByte()
@@ -86,12 +89,16 @@ internal sealed class ReplayStream(ReadOnlyMemory<byte> source, SerializerSessio
 
     public override int Read(byte[] buffer, int offset, int count) => Read(buffer.AsSpan(offset, count));
 
-    public override long Seek(long offset, SeekOrigin origin) => Position = origin switch
+    public override long Seek(long offset, SeekOrigin origin)
     {
-        SeekOrigin.Begin => offset,
-        SeekOrigin.Current => _at + offset,
-        _ => Length + offset,
-    };
+        IsForked |= origin == SeekOrigin.Begin;
+        return Position = origin switch
+        {
+            SeekOrigin.Begin => offset,
+            SeekOrigin.Current => _at + offset,
+            _ => Length + offset,
+        };
+    }
 
     public override void Flush()
     {

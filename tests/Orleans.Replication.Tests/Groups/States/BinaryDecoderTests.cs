@@ -1,3 +1,4 @@
+using System.Buffers;
 using System.Text;
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Groups.States;
@@ -8,6 +9,10 @@ using Orleans.Replication.Providers.Streams.Logs;
 using Orleans.Replication.Tables;
 using Orleans.Runtime;
 using Orleans.Serialization;
+using Orleans.Serialization.Buffers;
+using Orleans.Serialization.Cloning;
+using Orleans.Serialization.Codecs;
+using Orleans.Serialization.WireProtocol;
 using Orleans.Storage;
 
 namespace Orleans.Replication.Tests.Groups.States;
@@ -122,6 +127,47 @@ public sealed class BinaryDecoderTests
     }
 
     [Fact]
+    public void A_codec_may_look_ahead()
+    {
+        var record = Write(new After<(Picture, string, Counted)>((Picture.Sample(), "title", new())));
+        var before = Counted.Instances;
+
+        var (picture, title, _) = Read<After<(Picture, string, Counted)>>(record).Kept;
+
+        Assert.Equal(Picture.Sample().Bytes, picture.Bytes);
+        Assert.Equal("title", title);
+        Assert.Equal(before + 1, Counted.Instances);
+    }
+
+    [Fact]
+    public void A_codec_may_look_ahead_after_a_skipped_member()
+    {
+        List<Bid> gone = [new SealedBid(), .. Auction(100).Gone];
+        Assert.Equal(Picture.Sample().Bytes, Edit(new Before<List<Bid>, Picture>(gone, Picture.Sample())).Bytes);
+    }
+
+    [Fact]
+    public void A_codec_may_look_ahead_beside_a_text_that_a_removed_member_had_first()
+    {
+        var (picture, title) = Edit(new Before<string, (Picture, string)>("title", (Picture.Sample(), "title")));
+
+        Assert.Equal(Picture.Sample().Bytes, picture.Bytes);
+        Assert.Equal("title", title);
+    }
+
+    [Fact]
+    public void A_codec_that_looks_ahead_is_refused_if_later_objects_could_get_wrong_classes()
+    {
+        List<Bid> first = [new SealedBid()];
+        var value = new Before<List<Bid>, (List<Bid>, Picture, List<Bid>)>(
+            first, (first, Picture.Sample(), [new OpenBid(), new OpenBid()]));
+
+        var error = Assert.Throws<UnreadableStateException>(() => Edit(value));
+
+        Assert.Contains("ForkFrom", error.Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public void An_event_is_read()
     {
         var encoded = EventBatch.Encode(StreamId.Create("auctions", "1"), [Sent(100)], context: null, Serializer);
@@ -206,6 +252,39 @@ public sealed class BinaryDecoderTests
 
     [GenerateSerializer]
     public sealed class OpenBid : Bid;
+
+    internal sealed record Picture(byte[] Bytes)
+    {
+        public static Picture Sample() => new([.. Enumerable.Range(0, 256).Select(i => (byte)i)]);
+    }
+
+    [RegisterSerializer, RegisterCopier]
+    internal sealed class PictureCodec : IFieldCodec<Picture>, IDeepCopier<Picture>
+    {
+        public void WriteField<TOutput>(ref Writer<TOutput> writer, uint fieldIdDelta, Type? expectedType, Picture? value)
+            where TOutput : IBufferWriter<byte>
+        {
+            if (ReferenceCodec.TryWriteReferenceField(ref writer, fieldIdDelta, expectedType, value))
+                return;
+            writer.WriteFieldHeader(fieldIdDelta, expectedType, typeof(Picture), WireType.LengthPrefixed);
+            writer.WriteVarUInt32((uint)value!.Bytes.Length);
+            writer.Write(value.Bytes);
+        }
+
+        public Picture ReadValue<TInput>(ref Reader<TInput> reader, Field field)
+        {
+            if (field.WireType == WireType.Reference)
+                return ReferenceCodec.ReadReference<Picture, TInput>(ref reader, field)!;
+            var length = reader.ReadVarUInt32();
+            reader.ForkFrom(reader.Position, out var ahead);
+            Assert.Equal(0, ahead.ReadByte());
+            var picture = new Picture(reader.ReadBytes(length));
+            ReferenceCodec.RecordObject(reader.Session, picture);
+            return picture;
+        }
+
+        public Picture DeepCopy(Picture? input, CopyContext context) => input!;
+    }
 
     /// <summary>Orleans does not allow a class without a serializer.</summary>
     public sealed class Forbidden;
