@@ -13,6 +13,10 @@ internal sealed partial class LostMembers(TimeProvider time, ILogger logger)
     /// <summary>A replicated state is compared on the leader's thread, where all writes of its group wait.</summary>
     private const int MaxSampleBytes = 64 << 10;
 
+    /// <summary>The size of a value does not limit the work, because a field that is not stored can hold any amount of data.</summary>
+    private const int MaxParts = 20_000;
+    private const int MaxItems = 1000;
+
     /// <summary>It grows only with the members of the program.</summary>
     private readonly ConcurrentDictionary<(Module Module, int Token), bool> _logged = [];
 
@@ -36,9 +40,10 @@ internal sealed partial class LostMembers(TimeProvider time, ILogger logger)
     {
         try
         {
-            if (value is null || !OmittedFields.AreIn(value, Nesting.Measure(bytes).NamesTypes) || decode() is not { } copy)
+            if (value is null || !OmittedFields.AreIn(value, Nesting.Measure(bytes).NamesTypes, new(MaxParts, MaxItems))
+                || decode() is not { } copy)
                 return;
-            foreach (var field in OmittedFields.FindAllLost(value, copy))
+            foreach (var field in OmittedFields.FindAllLost(value, copy, new(MaxParts, MaxItems)))
                 Warn(field);
         }
         catch (Exception error) when (error is not OutOfMemoryException)

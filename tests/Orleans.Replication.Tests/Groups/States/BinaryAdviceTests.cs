@@ -4,6 +4,7 @@ using Microsoft.Extensions.Logging;
 using Orleans.Configuration;
 using Orleans.Hosting;
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Values;
 using Orleans.Replication.Providers.Streams.Logs;
 using Orleans.Replication.Tests.Providers.States;
@@ -61,6 +62,33 @@ public sealed partial class BinaryAdviceTests(BinaryAdviceTests.Silo silo) : ICl
     [Fact]
     public async Task A_comparison_that_throws_does_not_fail_the_write() =>
         Assert.Equal(4, (await StoreAsync<Cached, Cached>(new() { Count = 4 })).Count);
+
+    [Theory]
+    [InlineData("buffer")]
+    [InlineData("many buffers")]
+    [InlineData("set")]
+    [InlineData("chain")]
+    public void The_work_of_a_comparison_does_not_grow_with_the_data_that_is_not_stored(string kind)
+    {
+        var value = new Canvas { Scratch = ScratchOf(kind) };
+        var copy = new Canvas { Scratch = ScratchOf(kind) };
+        var bytes = Services.GetRequiredService<Serializer>().SerializeToArray(value);
+        var before = GC.GetAllocatedBytesForCurrentThread();
+
+        Services.GetRequiredService<LostMembers>().Compare(value, bytes, () => copy);
+
+        Assert.InRange(GC.GetAllocatedBytesForCurrentThread() - before, 0, 8 << 20);
+        Assert.Empty(Warnings("+Canvas.Scratch"));
+    }
+
+    [Fact]
+    public async Task A_large_buffer_does_not_hide_a_lost_member()
+    {
+        await StoreAsync<Sketch, Sketch>(new() { Earlier = 1, Later = 2 });
+
+        Assert.All((string[])["Earlier", "Later"], name => Assert.Single(Warnings($"+Sketch.{name} ")));
+        Assert.Empty(Warnings("+Sketch.Scratch"));
+    }
 
     [Fact]
     public async Task The_error_for_a_plain_class_or_base_class_names_the_attribute()
@@ -123,6 +151,14 @@ public sealed partial class BinaryAdviceTests(BinaryAdviceTests.Silo silo) : ICl
         Assert.Equal(0, (await StoreAsync<OnlyAvailable, EmptyStruct>(new())).Added);
         Assert.Equal(100, (await StoreAsync<OnlyAvailable, ActivatedStruct>(new())).Added);
     }
+
+    private static object ScratchOf(string kind) => kind switch
+    {
+        "buffer" => new byte[1 << 20],
+        "many buffers" => Enumerable.Range(0, 1000).Select(_ => new byte[1000]).ToList(),
+        "set" => Enumerable.Range(0, 300_000).Shuffle().ToHashSet(),
+        _ => Enumerable.Range(0, 300_000).Aggregate(new object(), (next, _) => Tuple.Create(next)),
+    };
 
     private IEnumerable<string> Warnings(string part) => silo.Log.Of(LogLevel.Warning, part);
 
@@ -206,6 +242,32 @@ public sealed partial class BinaryAdviceTests(BinaryAdviceTests.Silo silo) : ICl
         {
             public override IEnumerator GetEnumerator() => throw new InvalidOperationException("The collection was modified.");
         }
+    }
+
+    [GenerateSerializer]
+    internal sealed partial class Canvas
+    {
+        [Id(0)] public int Strokes { get; set; }
+    }
+
+    internal sealed partial class Canvas
+    {
+        public object? Scratch { get; set; }
+    }
+
+    [GenerateSerializer]
+    internal sealed partial class Sketch
+    {
+        [Id(0)] public int Strokes { get; set; }
+    }
+
+    internal sealed partial class Sketch
+    {
+        public int Earlier { get; set; }
+
+        public byte[] Scratch { get; } = new byte[1 << 20];
+
+        public int Later { get; set; }
     }
 
     internal class Bare
