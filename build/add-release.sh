@@ -45,6 +45,13 @@ archive="tests/Orleans.Replication.Releases.Tests/Stored/$commit.tar.gz"
 mv "$work/data.tar.gz" "$archive"
 build/compat/store-api.sh "$commit" "$release"
 echo "Wrote $archive and build/compat/$commit.api.tar.gz."
+
+# The samples of this checkout must read the states of the release's samples.
+for contracts in $(git ls-tree -r --name-only "$commit" samples | grep '/StateContracts\.txt$'); do
+  stored="tests/Orleans.Replication.Samples.Tests/Stored/$commit/$(basename "$(dirname "$contracts")").txt"
+  mkdir -p "$(dirname "$stored")"
+  git show "$commit:$contracts" > "$stored"
+done
 [ -z "$listed" ] || exit 0
 
 echo "$commit $version $format" >> build/releases.txt

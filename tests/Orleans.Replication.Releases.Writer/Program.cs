@@ -11,6 +11,7 @@
 // From format 5, ruled/ is a third cluster, with indexes, expiry, a read lease and notes of members. See Ruled.
 // From format 6, offers/ is a single silo, with recovery points, more kinds of index keys, and stored defaults. See Offers.
 // From format 7, concerts/ is a killed silo, with a batched state, the Raft directory, and binary states. See Concerts.
+// From format 8, lamps/ is a single silo with the state contracts of two builds, and their checked-in file. See Lamps.
 using System.Diagnostics;
 using System.Formats.Tar;
 using System.Globalization;
@@ -107,6 +108,11 @@ try
     var unfinished = Path.Combine(content, "unfinished");
     await new UnfinishedWriter(unfinished, format, ports, tool).FoundAsync();
     await RunAsync(KilledBySignal9, typeof(Silos).Assembly.Location, args[0], tool, "--die-unfinished", unfinished);
+#endif
+
+#if !FORMAT_1 && !FORMAT_2 && !FORMAT_3 && !FORMAT_4 && !FORMAT_5 && !FORMAT_6 && !FORMAT_7
+    // Each host of a process takes the next second as its generation. A silo in a later process would then look older.
+    await LampsWriter.WriteAsync(content, ports);
 #endif
 
     Pack();

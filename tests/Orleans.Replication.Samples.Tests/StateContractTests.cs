@@ -1,6 +1,7 @@
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Configuration;
 using Orleans.Replication.Testing;
+using Orleans.Replication.Testing.Contracts;
 
 namespace Orleans.Replication.Samples.Tests;
 
@@ -45,6 +46,16 @@ public sealed class StateContractTests
     {
         var assembly = Path.GetFileName(sample);
         StateContracts.Verify(Configure, $"../../samples/{sample}/StateContracts.txt");
+
+        // Each release has stored its file. A safe edit rewrites a file, so the test takes a copy.
+        var releases = Directory.GetFiles(Path.Combine(AppContext.BaseDirectory, "Stored"), $"{assembly}.txt", SearchOption.AllDirectories);
+        Assert.NotEmpty(releases);
+        foreach (var stored in releases)
+        {
+            var copy = Path.ChangeExtension(stored, "copy");
+            File.Copy(stored, copy, overwrite: true);
+            StateContracts.Verify(Configure, new ContractFile(copy, mayWrite: true));
+        }
 
         void Configure(ISiloBuilder silo)
         {

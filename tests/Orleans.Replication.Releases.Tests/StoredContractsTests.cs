@@ -1,0 +1,90 @@
+using Microsoft.Extensions.DependencyInjection;
+using Orleans.Replication.Cluster.Catalog;
+using Orleans.Replication.Testing;
+using Orleans.Replication.Testing.Contracts;
+using Orleans.Replication.Testing.Silos;
+
+namespace Orleans.Replication.Releases.Tests;
+
+/// <summary>
+/// Opens the contracts that <see cref="Lamps"/> describes. A failure means that an upgrade of this library refuses a build
+/// that has served, or forgets what the records may contain.
+/// </summary>
+[Trait("Takes", "medium")]
+public sealed class StoredContractsTests
+{
+    private const string ReusedId = "has the place of the removed member 'Colour'";
+
+    public static TheoryData<string> Releases =>
+        [.. ReleaseData.Formats.Where(release => release.Value >= 8).Select(release => release.Key)];
+
+    private static Action<ISiloBuilder> BuildWithReusedId => silo => Lamps.AddSecondBuild(silo, typeof(ReusingLampGrain));
+
+    [Theory]
+    [MemberData(nameof(Releases))]
+    public async Task Both_builds_that_have_served_start_without_an_entry_and_read_their_states(string release)
+    {
+        using var stored = new ReleaseData(release);
+
+        // The folder has its own list of the builds. Without that list, only the cluster can recognize them.
+        var ofFolder = Path.Combine(stored[Lamps.DataFolder], "contracts");
+        Assert.True(File.Exists(ofFolder));
+        File.Delete(ofFolder);
+
+        await RunAsync(stored, Lamps.SecondBuild, async services =>
+        {
+            Assert.Equal("hall 40 W, 0 s, 1250 ct", await services.Lamp("hall").Describe());
+            Assert.Equal("desk 9 W, 30 s, 500 ct", await services.Lamp("desk").Describe());
+            Assert.Empty(services.GetRequiredService<ContractCheck>().OpenBreaks);
+        });
+        await RunAsync(stored, Lamps.FirstBuild, async services =>
+            Assert.Equal("hall red 40 W, 15 min, 1250 ct", await services.Lamp("hall").Describe()));
+    }
+
+    [Theory]
+    [MemberData(nameof(Releases))]
+    public async Task The_cluster_refuses_a_build_that_uses_the_id_of_a_retired_member(string release)
+    {
+        using var stored = new ReleaseData(release);
+
+        var refusal = await Assert.ThrowsAsync<ReplicationConfigurationException>(() =>
+            RunAsync(stored, BuildWithReusedId, _ => Task.CompletedTask));
+
+        Assert.Contains(ReusedId, refusal.Message, StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [MemberData(nameof(Releases))]
+    public void The_checked_in_file_passes_in_ci_and_still_knows_the_retired_member(string release)
+    {
+        using var stored = new ReleaseData(release);
+        var file = new ContractFile(stored[Lamps.ContractsFile], mayWrite: false);
+
+        Assert.Empty(StateContracts.Verify(Lamps.SecondBuild, file));
+        var refusal = Assert.Throws<ReplicationConfigurationException>(() => StateContracts.Verify(BuildWithReusedId, file));
+
+        Assert.Contains(ReusedId, refusal.Message, StringComparison.Ordinal);
+    }
+
+    private static Task RunAsync(ReleaseData stored, Action<ISiloBuilder> build, Func<IServiceProvider, Task> use) =>
+        Lamps.RunAsync(stored[Lamps.DataFolder], FreePorts.Take(Lamps.PortCount), build, use);
+
+    [GenerateSerializer]
+    internal sealed class LampInRoom
+    {
+        [Id(0)] public string? Name { get; set; }
+
+        [Id(1)] public string? Room { get; set; }
+
+        [Id(2)] public int Watts { get; set; }
+    }
+
+    [GrainType(Lamps.GrainType)]
+    private sealed class ReusingLampGrain([PersistentState("lamp", Lamps.Binary)] IPersistentState<LampInRoom> lamp)
+        : Grain, ILampGrain
+    {
+        public Task Install() => lamp.WriteStateAsync();
+
+        public Task<string> Describe() => Task.FromResult($"{lamp.State.Name} in {lamp.State.Room}");
+    }
+}
