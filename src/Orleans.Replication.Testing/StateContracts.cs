@@ -58,7 +58,8 @@ public static class StateContracts
         });
         using var host = builder.Build();
         var permits = host.Services.GetRequiredService<IOptions<RaftReplicationOptions>>().Value.CatalogChanges;
-        return file.Verify(host.Services.GetRequiredService<IDeclaredContracts>().All, permits);
+        var declared = host.Services.GetRequiredService<IDeclaredContracts>();
+        return file.Verify(declared.Describe(DescribedStates.All, CancellationToken.None), permits);
     }
 
     /// <summary>A build server may hide the paths of source files. The test's binaries are then searched from.</summary>

@@ -1,5 +1,6 @@
 using System.Reflection;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.EventSourcing;
@@ -10,6 +11,7 @@ using Orleans.Replication.Groups.Contracts;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.TypeNames;
 using Orleans.Replication.Groups.Values;
+using Orleans.Replication.Model;
 using Orleans.Replication.Providers.Storage.Moves;
 using Orleans.Replication.ProviderSupport;
 using Orleans.Runtime;
@@ -18,23 +20,49 @@ using Orleans.Serialization.Configuration;
 namespace Orleans.Replication.Hosting;
 
 /// <summary>Describes each state that a grain class of this silo keeps in a Raft provider. The silo need not be started.</summary>
-internal sealed class DeclaredContracts : IDeclaredContracts
+internal sealed partial class DeclaredContracts(IServiceProvider services, ILoggerFactory loggers) : IDeclaredContracts
 {
-    private readonly IServiceProvider _services;
-    private readonly Lazy<List<DeclaredContract>> _all;
+    private readonly ILogger _logger = loggers.CreateLogger(LogCategories.Catalog).WithPrintableText();
+    private readonly Lock _lock = new();
     private readonly ContractSet _build = new();
     private readonly Dictionary<string, ContractReader> _readers = [];
+    private readonly List<DeclaredContract> _described = [];
 
-    public DeclaredContracts(IServiceProvider services)
+    /// <summary>The states that have not been described; null before the first call.</summary>
+    private List<DeclaredState>? _waiting;
+
+    public bool IsComplete
     {
-        _services = services;
-        _all = new(Describe);
+        get
+        {
+            lock (_lock)
+                return _waiting is [];
+        }
     }
 
-    public IReadOnlyList<DeclaredContract> All => _all.Value;
-
     private KnownClasses Classes => field ??= new(
-        _services.GetRequiredService<IOptions<TypeManifestOptions>>().Value, _services.GetServices<FormerTypeName>());
+        services.GetRequiredService<IOptions<TypeManifestOptions>>().Value, services.GetServices<FormerTypeName>());
+
+    private JsonExtensions Extensions => field ??= new(Classes);
+
+    public IReadOnlyList<DeclaredContract> Describe(DescribedStates states, CancellationToken cancellationToken)
+    {
+        lock (_lock)
+        {
+            _waiting ??= FindStates();
+            foreach (var state in _waiting.ToList())
+            {
+                cancellationToken.ThrowIfCancellationRequested();
+                if (TryDescribe(state, states, cancellationToken) is not { } contract)
+                    continue;
+                _build.States[state.Address] = contract.State;
+                _described.Add(contract);
+                _waiting.Remove(state);
+            }
+
+            return [.. _described];
+        }
+    }
 
     /// <summary>The states of Orleans' grains and of the recipes are kept readable by their packages.</summary>
     private static bool IsOfApplication(Type grainClass) => StoredMembers.IsOfApplication(grainClass)
@@ -56,36 +84,28 @@ internal sealed class DeclaredContracts : IDeclaredContracts
         return events.Contains(typeof(object)) ? [] : [.. events];
     }
 
-    private List<DeclaredContract> Describe()
+    private List<DeclaredState> FindStates()
     {
         var claims = new GrainClaims(
-            _services.GetServices<ProviderClaim>().Select(provider => provider.Name).ToHashSet(),
-            _services.GetRequiredService<IServiceProviderIsKeyedService>());
-        var resolver = _services.GetRequiredService<GrainTypeResolver>();
+            services.GetServices<ProviderClaim>().Select(provider => provider.Name).ToHashSet(),
+            services.GetRequiredService<IServiceProviderIsKeyedService>());
+        var resolver = services.GetRequiredService<GrainTypeResolver>();
         var states =
-            from grainClass in _services.GetRequiredService<IOptions<GrainTypeOptions>>().Value.Classes.Where(IsOfApplication)
+            from grainClass in services.GetRequiredService<IOptions<GrainTypeOptions>>().Value.Classes.Where(IsOfApplication)
                 .OrderBy(one => one.FullName, StringComparer.Ordinal)
             from state in claims.StatesOf(grainClass)
             where state.Place is not (null or DataNames.Outside)
-            select (Class: grainClass, Type: resolver.GetGrainType(grainClass), State: state);
-        List<(StateContract State, string Place)> found = [];
-        foreach (var (grainClass, grainType, declaration) in states)
-        {
-            if (Describe(grainClass, grainType, declaration) is { } state && _build.States.TryAdd(state.Address, state))
-                found.Add((state, declaration.Place!));
-        }
-
-        // A hash needs all classes of its state.
-        return found.ConvertAll(one => new DeclaredContract(_build, one.State, one.Place));
+            select FindState(grainClass, resolver.GetGrainType(grainClass), state);
+        return [.. states.OfType<DeclaredState>().DistinctBy(state => state.Address)];
     }
 
     /// <returns>Null if the declaration stores nothing in its place.</returns>
-    private StateContract? Describe(Type grainClass, GrainType grainType, Declaration declaration)
+    private DeclaredState? FindState(Type grainClass, GrainType grainType, Declaration declaration)
     {
         var (name, place, declared) = (declaration.Name, declaration.Place!, declaration.Declared);
         if (RecordLayout.All.FirstOrDefault(one => one.TypeIn(declared) is not null) is not { } layout)
             return null;
-        var (kind, provider) = DataNames.Split(place);
+        var kind = DataNames.KindOf(place);
         var stored = declared.GenericTypeArguments is [_, _] both && layout.HasFixedSerializer
             ? typeof(KeyValuePair<,>).MakeGenericType(both)
             : layout.TypeIn(declared);
@@ -96,21 +116,48 @@ internal sealed class DeclaredContracts : IDeclaredContracts
         if (stored is null)
             return null;
         var address = new StateAddress(grainType.ToString()!, name, layout.HasFixedSerializer ? layout.Kind : place);
-        var reader = layout.HasFixedSerializer ? Binary() : ReaderOf(ProviderValues.Of(_services, kind, provider), place);
-        if (reader is null)
-            return new(address, StateContract.Other, StoredNaming.All, ContractReader.Opaque(stored));
-        var view = declared.GenericTypeArguments[0];
-        var type = kind == DataNames.Journals && stored == typeof(object) && EventsOf(grainClass, view) is [_, ..] events
-            ? reader.ReadEvents(view, events)
-            : reader.Read(stored);
-        return new(address, reader.Format, reader.Naming, type);
+        return new(address, place, grainClass, stored, layout.HasFixedSerializer)
+        {
+            View = kind == DataNames.Journals && stored == typeof(object) ? declared.GenericTypeArguments[0] : null,
+        };
     }
+
+    /// <returns>Null if the state is not among these states.</returns>
+    private DeclaredContract? TryDescribe(DeclaredState state, DescribedStates states, CancellationToken cancellationToken)
+    {
+        try
+        {
+            var (kind, provider) = DataNames.Split(state.Place);
+            var values = state.HasFixedSerializer ? null : ProviderValues.Of(services, kind, provider);
+            var events = state.View is null ? [] : EventsOf(state.GrainClass, state.View);
+            var isDue = states == DescribedStates.All
+                || values?.JsonSettings is not { } settings
+                || (states == DescribedStates.Used && values.HasUsed(state.Stored))
+                || !(state.HasExtensions ??= JsonExtensions.AreIn(settings) || Extensions.AreNamedBy([state.Stored, .. events]));
+            if (!isDue)
+                return null;
+            if ((values is null ? Binary() : ReaderOf(values, state.Place)) is not { } reader)
+                return Opaque(state, state.Stored);
+            var type = events is []
+                ? reader.Read(state.Stored, cancellationToken)
+                : reader.ReadEvents(state.View!, events, cancellationToken);
+            return new(_build, new(state.Address, reader.Format, reader.Naming, type), state.Place);
+        }
+        catch (Exception error) when (error is not OutOfMemoryException && !cancellationToken.IsCancellationRequested)
+        {
+            LogOpaque(state.Address, $"{error.GetType().Name}: {error.Message}");
+            return Opaque(state, typeof(object));
+        }
+    }
+
+    private DeclaredContract Opaque(DeclaredState state, Type label) =>
+        new(_build, new(state.Address, StateContract.Other, StoredNaming.All, ContractReader.Opaque(label)), state.Place);
 
     private Type? FindWrapper(string place, StateId state)
     {
         try
         {
-            return _services.GetRequiredService<IStateDeclarations>().TypeOf(place, state);
+            return services.GetRequiredService<IStateDeclarations>().TypeOf(place, state);
         }
         catch (Exception error) when (error is not OutOfMemoryException)
         {
@@ -133,4 +180,19 @@ internal sealed class DeclaredContracts : IDeclaredContracts
 
     private ContractReader Reader(string format, Func<ContractReader> create) =>
         _readers.TryGetValue(format, out var known) ? known : _readers[format] = create();
+
+    [LoggerMessage(Level = LogLevel.Information, Message =
+        "The classes of {State} cannot be described, so no contract checks their edits. {Reason}")]
+    private partial void LogOpaque(StateAddress state, string reason);
+
+    /// <param name="Place">The name of its provider in the catalog.</param>
+    /// <param name="Stored">The type that the provider serializes.</param>
+    private sealed record DeclaredState(StateAddress Address, string Place, Type GrainClass, Type Stored, bool HasFixedSerializer)
+    {
+        /// <summary>The view of a journal whose events have the type <c>object</c>; otherwise null.</summary>
+        public Type? View { get; init; }
+
+        /// <summary>True if its description runs <see cref="JsonExtensions"/>; null until that is known.</summary>
+        public bool? HasExtensions { get; set; }
+    }
 }

@@ -16,8 +16,10 @@ internal sealed record SiloSettings(string Service = "simulated", string Group =
 /// <summary>Stands in for Orleans' options and manifests.</summary>
 internal sealed class SimulatedClaims(SiloSettings settings, SiloLayout layout) : IClaimSource, IDeclaredContracts
 {
+    public bool IsComplete => true;
+
     /// <summary>Such a silo has no grain classes.</summary>
-    public IReadOnlyList<DeclaredContract> All => [];
+    public IReadOnlyList<DeclaredContract> Describe(DescribedStates states, CancellationToken cancellationToken) => [];
 
     public const string RightData = "the catalog: a silo with a changed setting reads and writes nothing";
 

@@ -7,16 +7,25 @@ using Orleans.Runtime;
 namespace Orleans.Replication.Groups.Contracts;
 
 /// <summary>
-/// Describes what one format stores of types, and adds their classes to a set. It uses only reflection: no constructor
-/// and no getter of a stored class runs.
+/// Describes what one format stores of types, and adds their classes to a set. No constructor and no getter of a
+/// stored class runs. But JSON runs resolvers and converters: see <see cref="JsonExtensions"/>.
 /// </summary>
 internal abstract class ContractReader(string format, ContractSet set, KnownClasses classes)
 {
     /// <summary>Generic classes can contain ever more types. Further ones are opaque.</summary>
     private const int MaxTypes = 50_000;
 
+    /// <summary>
+    /// The most instances of a generic class that one instance of it leads to, as <c>Field&lt;T&gt;</c> does with a member
+    /// <c>Field&lt;T[]&gt;</c>. Further ones are opaque.
+    /// </summary>
+    private const int MaxNestedInstances = 256;
+
     private readonly Dictionary<Type, StoredType> _types = [];
-    private readonly Queue<(Type Class, StoredType Type)> _waiting = [];
+    private readonly Queue<(Type Class, StoredType Type, Origin? Origin)> _waiting = [];
+
+    /// <summary>Leads to the generic class that is being described; null for any other class.</summary>
+    private Origin? _origin;
 
     public string Format => format;
 
@@ -27,20 +36,28 @@ internal abstract class ContractReader(string format, ContractSet set, KnownClas
     public static StoredType Opaque(Type type) => new(StoredType.OpaqueName, new StoredType(NameOf(type)));
 
     /// <summary>Returns the type of a state, and adds all classes within it.</summary>
-    public StoredType Read(Type root)
+    /// <remarks>After a cancellation, the next call adds the remaining classes.</remarks>
+    public StoredType Read(Type root, CancellationToken cancellationToken = default)
     {
         var type = TypeOf(root);
-        while (_waiting.TryDequeue(out var next))
+        while (_waiting.Count > 0)
+        {
+            cancellationToken.ThrowIfCancellationRequested();
+            var next = _waiting.Dequeue();
+            _origin = next.Origin;
             set.TryAdd(Describe(next.Class, next.Type));
+            _origin = null;
+        }
+
         return type;
     }
 
     /// <summary>Like <see cref="Read"/>, for events of the type <c>object</c> whose classes are known.</summary>
-    public StoredType ReadEvents(Type view, IEnumerable<Type> events)
+    public StoredType ReadEvents(Type view, IEnumerable<Type> events, CancellationToken cancellationToken)
     {
         var type = new StoredType($"events-of-{NameOf(view)}");
         var stored = events.SelectMany(one => SubclassesOf(one).Prepend(one)).Where(one => !one.IsAbstract).Distinct();
-        set.TryAdd(new(format, TypeKind.Abstract, type) { Subclasses = [.. stored.Select(Read)] });
+        set.TryAdd(new(format, TypeKind.Abstract, type) { Subclasses = [.. stored.Select(one => Read(one, cancellationToken))] });
         return type;
     }
 
@@ -63,8 +80,12 @@ internal abstract class ContractReader(string format, ContractSet set, KnownClas
         var composed = new StoredType(NameOf(type), arguments);
         if (composed.Depth > StoredType.MaxDepth)
             return Opaque(type);
-        if (IsDescribed(type) && set.Find(format, composed) is null)
-            _waiting.Enqueue((type, composed));
+        if (!IsDescribed(type) || set.Find(format, composed) is not null)
+            return composed;
+        var origin = type.IsGenericType ? new Origin(type.GetGenericTypeDefinition(), _origin) : null;
+        if (origin?.CountNested() > MaxNestedInstances)
+            return Opaque(type);
+        _waiting.Enqueue((type, composed, origin));
         return composed;
     }
 
@@ -145,6 +166,27 @@ internal abstract class ContractReader(string format, ContractSet set, KnownClas
             var number = value is ulong large ? unchecked((long)large) : Convert.ToInt64(value, CultureInfo.InvariantCulture);
             var renamed = format == StateContract.Binary ? null : field.GetCustomAttribute<EnumMemberAttribute>()?.Value;
             contract.Values.Add(new(field.Name, number, string.IsNullOrEmpty(renamed) ? field.Name : renamed));
+        }
+    }
+
+    /// <summary>An instance of a generic class, and the instance whose member has led to it.</summary>
+    private sealed class Origin(Type definition, Origin? parent)
+    {
+        private readonly Type _definition = definition;
+        private readonly Origin? _parent = parent;
+        private int _nested;
+
+        /// <summary>Counts this instance for the outermost instance of its class, and returns that count.</summary>
+        public int CountNested()
+        {
+            var outermost = this;
+            for (var outer = _parent; outer is not null; outer = outer._parent)
+            {
+                if (outer._definition == _definition)
+                    outermost = outer;
+            }
+
+            return outermost._nested++;
         }
     }
 }

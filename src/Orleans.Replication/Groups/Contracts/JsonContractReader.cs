@@ -11,7 +11,9 @@ internal sealed class JsonContractReader(string format, JsonSerializerSettings s
 {
     private readonly IContractResolver? _ownResolver = ResolverOf(settings);
     private readonly JsonConverter[] _converters = ConvertersOf(settings);
-    private readonly JsonProbe _probe = new(settings);
+
+    /// <summary>A resolver keeps what it has found, maybe too early. So reads and writes must not share this one.</summary>
+    private readonly JsonProbe _probe = new(settings, new DefaultContractResolver());
 
     public override StoredNaming Naming => settings.TypeNameHandling switch
     {
@@ -20,7 +22,7 @@ internal sealed class JsonContractReader(string format, JsonSerializerSettings s
         _ => StoredNaming.None,
     };
 
-    private IContractResolver Resolver => _ownResolver ?? JsonProbe.Plain;
+    private IContractResolver Resolver => _ownResolver ?? _probe.Contracts;
 
     /// <summary>True if settings store each class as Orleans' own do. Such providers share the contracts of their classes.</summary>
     public static bool IsUsual(JsonSerializerSettings settings) =>
@@ -28,11 +30,7 @@ internal sealed class JsonContractReader(string format, JsonSerializerSettings s
 
     protected override StoredType CreateBare(Type type) => CreateBare(type, converter: null, itemConverter: null);
 
-    /// <remarks>An application that allows all types needs no attributes. Its subclasses are then searched beside the class.</remarks>
-    protected override IEnumerable<Type> SubclassesOf(Type type) =>
-        type.IsDefined(typeof(GenerateSerializerAttribute), inherit: false) || Classes.SubclassesOf(type).Any()
-            ? Classes.SubclassesOf(type)
-            : Classes.PlainSubclassesOf(type);
+    protected override IEnumerable<Type> SubclassesOf(Type type) => Classes.JsonSubclassesOf(type);
 
     protected override void AddMembers(Type type, TypeContract contract)
     {

@@ -16,9 +16,14 @@ internal sealed class KnownClasses(TypeManifestOptions manifest, IEnumerable<For
     /// <summary>Returns the subclasses that have a serializer, and are neither abstract nor generic.</summary>
     public IEnumerable<Type> SubclassesOf(Type type) => Serialized[type];
 
-    /// <summary>Like <see cref="SubclassesOf"/>, for all classes in the assembly of the type.</summary>
-    public IEnumerable<Type> PlainSubclassesOf(Type type)
+    /// <summary>
+    /// Like <see cref="SubclassesOf"/>, for JSON. An application that allows all types needs no attributes. Its subclasses
+    /// are then searched in the assembly of the type.
+    /// </summary>
+    public IEnumerable<Type> JsonSubclassesOf(Type type)
     {
+        if (type.IsSealed || type.IsDefined(typeof(GenerateSerializerAttribute), inherit: false) || Serialized.Contains(type))
+            return Serialized[type];
         if (!_ofAssemblies.TryGetValue(type.Assembly, out var classes))
             _ofAssemblies[type.Assembly] = classes = ByParents(DeclaredTypes.TypesOf(type.Assembly).OfType<Type>());
         return classes[type];

@@ -1,6 +1,8 @@
 using Microsoft.Extensions.DependencyInjection;
+using Newtonsoft.Json;
 using Orleans.Replication.Groups.Contracts;
 using Orleans.Replication.Lifecycle;
+using Orleans.Serialization;
 using static Orleans.Replication.Simulator.Applications.DeviceBuilds;
 
 namespace Orleans.Replication.Simulator.Applications;
@@ -218,6 +220,31 @@ internal static class ChangedClasses
         await starting;
     }
 
+    /// <summary>The old silos never use the state, so they describe it only when they stop.</summary>
+    [Scenario]
+    public static async Task An_old_silo_that_notes_late_does_not_hide_the_break_of_the_new_build(Simulation sim)
+    {
+        var it = await DeviceCluster.StartAsync(sim, settings => settings with { StoresBinary = false });
+        await it.Deployment.RollOutAsync(WithConverter(it.With(typeof(First), refuses: false)));
+        await it.RequireStartAsync(it.Silos[0], WithConverter(it.With(typeof(Breaking), refuses: false)));
+        it.RequireWarnings(0);
+
+        await it.RequireStartAsync(it.Silos[0], it.Deployment.Settings);
+        it.RequireWarnings(1);
+        await it.Silos[1].StopAsync();
+        var status = await it.Terminal.RequireAsync("status");
+        sim.Require(status.Says("would misread"), $"{status}");
+
+        static Settings WithConverter(Settings settings) => settings with
+        {
+            More = silo =>
+            {
+                settings.More!(silo);
+                silo.Configure<OrleansJsonSerializerOptions>(json => json.JsonSerializerSettings.Converters.Add(new IdleConverter()));
+            },
+        };
+    }
+
     private static Settings In(Storage storage, Settings settings) =>
         storage == Storage.InShards ? settings with { HasShards = true, Place = Settings.Set } : settings;
 
@@ -229,6 +256,14 @@ internal static class ChangedClasses
             Array.ForEach(steps, step => silo.Services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(step));
         },
     };
+
+    private sealed class IdleConverter : JsonConverter<Version>
+    {
+        public override void WriteJson(JsonWriter writer, Version? value, JsonSerializer serializer) => writer.WriteNull();
+
+        public override Version? ReadJson(
+            JsonReader reader, Type objectType, Version? existingValue, bool hasExistingValue, JsonSerializer serializer) => null;
+    }
 
     /// <summary>Runs in a stage of the silo's start.</summary>
     private sealed class Step(int stage, Func<Task> run) : ILifecycleParticipant<ISiloLifecycle>
