@@ -4,6 +4,7 @@ using Orleans.Replication.Groups.States;
 using Orleans.Replication.Providers.States;
 using Orleans.Replication.Providers.States.Checks;
 using Orleans.Replication.Providers.States.Collections;
+using Orleans.Replication.Serialization.States;
 using Orleans.Replication.Testing.States;
 using Orleans.Runtime;
 using Orleans.Serialization;

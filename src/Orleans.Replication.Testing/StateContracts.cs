@@ -4,7 +4,7 @@ using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
-using Orleans.Replication.Groups.Contracts;
+using Orleans.Replication.Serialization.Contracts;
 using Orleans.Replication.Testing.Contracts;
 
 namespace Orleans.Replication.Testing;

@@ -1,8 +1,8 @@
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
-using Orleans.Replication.Groups.Contracts;
-using Orleans.Replication.Groups.Values;
+using Orleans.Replication.Serialization.Contracts;
+using Orleans.Replication.Serialization.Values;
 using Orleans.Serialization.Configuration;
 using Orleans.Storage;
 

@@ -62,7 +62,7 @@ public sealed class StateIndexTests
         var services = cluster.Silos[0].ServiceProvider;
         var indexes = services.GetRequiredService<IStateIndexes>();
         Assert.Empty((await indexes.QueryAsync(slow, new(), Stop)).Hits);
-        byte[] value = [1, .. services.GetRequiredService<Serialization.Serializer>().SerializeToArray(new Member())];
+        byte[] value = [1, .. services.GetRequiredService<Orleans.Serialization.Serializer>().SerializeToArray(new Member())];
         var records = Enumerable.Range(0, States).Select(
             i => new Raft.Model.LoadedRecord(Groups.States.StateKey.Encode(GrainId.Create("member", $"{i}"), "shared"), value));
 

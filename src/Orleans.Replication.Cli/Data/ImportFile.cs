@@ -4,8 +4,8 @@ using System.Runtime.CompilerServices;
 using System.Text;
 using Google.Protobuf;
 using Orleans.Replication.Data;
-using Orleans.Replication.Groups.TypeNames;
 using Orleans.Replication.Raft.Backups;
+using Orleans.Replication.Serialization.TypeNames;
 using Orleans.Replication.Tables;
 
 namespace Orleans.Replication.Cli;

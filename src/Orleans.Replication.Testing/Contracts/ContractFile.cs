@@ -1,5 +1,5 @@
-using Orleans.Replication.Groups.Contracts;
 using Orleans.Replication.Model;
+using Orleans.Replication.Serialization.Contracts;
 
 namespace Orleans.Replication.Testing.Contracts;
 

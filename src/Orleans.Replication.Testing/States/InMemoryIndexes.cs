@@ -2,8 +2,8 @@ using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Data;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
-using Orleans.Replication.Groups.States;
 using Orleans.Replication.Providers.StateRules.Indexes;
+using Orleans.Replication.Serialization.States;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Testing.States;

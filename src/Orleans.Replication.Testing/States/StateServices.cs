@@ -1,8 +1,8 @@
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging.Abstractions;
-using Orleans.Replication.Groups.States;
 using Orleans.Replication.Providers.States;
 using Orleans.Replication.Providers.States.Checks;
+using Orleans.Replication.Serialization.States;
 using Orleans.Serialization;
 
 namespace Orleans.Replication.Testing.States;

@@ -4,7 +4,7 @@ using System.Text;
 using System.Text.Encodings.Web;
 using System.Text.Json;
 using System.Text.Unicode;
-using Orleans.Replication.Groups.TypeNames;
+using Orleans.Replication.Serialization.TypeNames;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Data;

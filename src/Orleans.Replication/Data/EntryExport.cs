@@ -2,7 +2,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
-using Orleans.Replication.Groups.TypeNames;
+using Orleans.Replication.Serialization.TypeNames;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Data;

@@ -1,8 +1,8 @@
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Groups.Catalog;
-using Orleans.Replication.Groups.TypeNames;
 using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Serialization.TypeNames;
 
 namespace Orleans.Replication.Data;
 

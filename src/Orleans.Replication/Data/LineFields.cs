@@ -2,7 +2,7 @@ using System.Globalization;
 using System.Runtime.InteropServices;
 using System.Text;
 using System.Text.Json;
-using Orleans.Replication.Groups.TypeNames;
+using Orleans.Replication.Serialization.TypeNames;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Data;

@@ -4,8 +4,8 @@ using System.Runtime.CompilerServices;
 using System.Text;
 using Newtonsoft.Json;
 using Newtonsoft.Json.Serialization;
-using Orleans.Replication.Groups.States;
-using Orleans.Replication.Groups.Values;
+using Orleans.Replication.Serialization.Classes;
+using Orleans.Replication.Serialization.Json;
 
 namespace Orleans.Replication.Data;
 

@@ -6,8 +6,8 @@ using Microsoft.Extensions.Options;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.Tables;
-using Orleans.Replication.Groups.TypeNames;
-using Orleans.Replication.Groups.Values;
+using Orleans.Replication.Serialization.TypeNames;
+using Orleans.Replication.Serialization.Values;
 using Orleans.Serialization;
 using Orleans.Storage;
 

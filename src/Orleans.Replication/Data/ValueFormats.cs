@@ -3,8 +3,8 @@ using System.Text.Json;
 using System.Text.Unicode;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
-using Orleans.Replication.Groups.States;
-using Orleans.Replication.Groups.Values;
+using Orleans.Replication.Serialization.Shapes;
+using Orleans.Replication.Serialization.Values;
 using Orleans.Serialization;
 using Orleans.Serialization.Session;
 

@@ -1,6 +1,6 @@
 using System.IO.Hashing;
 using System.Runtime.InteropServices;
-using Orleans.Replication.Groups.States;
+using Orleans.Replication.Serialization.Binary;
 using Orleans.Serialization.Buffers;
 using Orleans.Serialization.Session;
 using Orleans.Serialization.WireProtocol;

@@ -7,13 +7,13 @@ using Orleans.Replication.Cluster.Catalog;
 using Orleans.Replication.Cluster.Stores;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
-using Orleans.Replication.Groups.Contracts;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Hosting.Health;
 using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Providers.Reminders.Moves;
 using Orleans.Replication.Providers.Streams;
 using Orleans.Replication.ProviderSupport;
+using Orleans.Replication.Serialization.Contracts;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Hosting;

@@ -7,13 +7,13 @@ using Orleans.EventSourcing;
 using Orleans.Metadata;
 using Orleans.Replication.Data;
 using Orleans.Replication.Groups.Catalog;
-using Orleans.Replication.Groups.Contracts;
-using Orleans.Replication.Groups.States;
-using Orleans.Replication.Groups.TypeNames;
-using Orleans.Replication.Groups.Values;
 using Orleans.Replication.Model;
 using Orleans.Replication.Providers.Storage.Moves;
 using Orleans.Replication.ProviderSupport;
+using Orleans.Replication.Serialization.Classes;
+using Orleans.Replication.Serialization.Contracts;
+using Orleans.Replication.Serialization.TypeNames;
+using Orleans.Replication.Serialization.Values;
 using Orleans.Runtime;
 using Orleans.Serialization.Configuration;
 
@@ -145,7 +145,7 @@ internal sealed partial class DeclaredContracts(IServiceProvider services, ILogg
         }
         catch (Exception error) when (error is not OutOfMemoryException && !cancellationToken.IsCancellationRequested)
         {
-            LogOpaque(state.Address, $"{error.GetType().Name}: {error.Message}");
+            LogOpaque(state.Address, error.Message);
             return Opaque(state, typeof(object));
         }
     }

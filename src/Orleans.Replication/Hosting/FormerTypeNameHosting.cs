@@ -1,5 +1,5 @@
 using Microsoft.Extensions.DependencyInjection;
-using Orleans.Replication.Groups.TypeNames;
+using Orleans.Replication.Serialization.TypeNames;
 
 namespace Orleans.Hosting;
 

@@ -5,10 +5,11 @@ using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Groups.Access;
 using Orleans.Replication.Groups.Catalog;
-using Orleans.Replication.Groups.TypeNames;
-using Orleans.Replication.Groups.Values;
 using Orleans.Replication.Internals;
 using Orleans.Replication.Model;
+using Orleans.Replication.Serialization.Json;
+using Orleans.Replication.Serialization.TypeNames;
+using Orleans.Replication.Serialization.Values;
 using Orleans.Runtime;
 using Orleans.Storage;
 

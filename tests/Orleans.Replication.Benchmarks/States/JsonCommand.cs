@@ -6,7 +6,7 @@ using Microsoft.Extensions.Hosting;
 using Orleans.Replication.Benchmarks.Load;
 using Orleans.Replication.Benchmarks.Silos;
 using Orleans.Replication.Groups.Catalog;
-using Orleans.Replication.Groups.Values;
+using Orleans.Replication.Serialization.Values;
 using Orleans.Storage;
 
 namespace Orleans.Replication.Benchmarks.States;

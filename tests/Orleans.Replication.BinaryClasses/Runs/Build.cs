@@ -2,7 +2,7 @@ using System.Reflection;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
 using Orleans.Replication.BinaryClasses.Classes;
-using Orleans.Replication.Groups.Contracts;
+using Orleans.Replication.Serialization.Contracts;
 using Orleans.Serialization;
 using Orleans.Serialization.Configuration;
 

@@ -1,9 +1,9 @@
 using System.Buffers;
 using Microsoft.Extensions.DependencyInjection;
-using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
-using Orleans.Replication.Groups.TypeNames;
-using Orleans.Replication.Groups.Values;
+using Orleans.Replication.Serialization.States;
+using Orleans.Replication.Serialization.TypeNames;
+using Orleans.Replication.Serialization.Values;
 using Orleans.Serialization;
 using Orleans.Storage;
 

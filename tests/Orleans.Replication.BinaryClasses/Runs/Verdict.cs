@@ -1,5 +1,5 @@
 using Orleans.Replication.BinaryClasses.Classes;
-using Orleans.Replication.Groups.Contracts;
+using Orleans.Replication.Serialization.Contracts;
 
 namespace Orleans.Replication.BinaryClasses.Runs;
 

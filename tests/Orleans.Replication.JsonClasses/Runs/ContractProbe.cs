@@ -1,8 +1,8 @@
 using System.Reflection;
 using Newtonsoft.Json;
 using Newtonsoft.Json.Linq;
-using Orleans.Replication.Groups.Contracts;
 using Orleans.Replication.JsonClasses.Classes;
+using Orleans.Replication.Serialization.Contracts;
 
 namespace Orleans.Replication.JsonClasses.Runs;
 

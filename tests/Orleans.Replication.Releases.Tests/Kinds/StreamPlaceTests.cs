@@ -104,7 +104,7 @@ public sealed class StreamPlaceTests : IAsyncDisposable
         await _silo.RestartAsync();
 
         // Without rules, the log starts at 0, as those of 0.2.0 do.
-        var first = EventBatch.Encode(Runtime.StreamId.Create("skipping", _key), [_published++], null, _silo.Get<Serialization.Serializer>());
+        var first = EventBatch.Encode(Runtime.StreamId.Create("skipping", _key), [_published++], null, _silo.Get<Orleans.Serialization.Serializer>());
         await Logs.Open(0).AppendAsync([EventPack.Encode([first])], rules: null, Cancelled);
         await PublishAsync();
         await RefusedAsync("cluster version 4", "catalog", "set", Name, "set");

@@ -1,10 +1,11 @@
 using System.Collections.Immutable;
 using System.Text;
 using Microsoft.Extensions.DependencyInjection;
-using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Releases.Tests.Data;
+using Orleans.Replication.Serialization.Shapes;
+using Orleans.Replication.Serialization.States;
 using Orleans.Replication.Tables;
 using Orleans.Serialization;
 using Orleans.Storage;

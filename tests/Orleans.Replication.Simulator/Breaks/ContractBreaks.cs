@@ -1,5 +1,5 @@
 using Orleans.Replication.Cluster.Catalog;
-using Orleans.Replication.Groups.Contracts;
+using Orleans.Replication.Serialization.Contracts;
 using Orleans.Replication.Simulator.Applications;
 using static Orleans.Replication.Simulator.Breaks;
 

@@ -10,9 +10,9 @@ using Orleans.Replication.Cluster.Moves;
 using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Cluster.Sites;
 using Orleans.Replication.Groups;
-using Orleans.Replication.Groups.Contracts;
 using Orleans.Replication.Hosting;
 using Orleans.Replication.Lifecycle;
+using Orleans.Replication.Serialization.Contracts;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Simulator.Silos;
@@ -225,7 +225,7 @@ internal sealed class Silo(SiloCluster cluster, Machine machine) : Peer(cluster.
             .AddSingleton<ISiloEnvironment>(new SimulatedEnvironment(cluster.Names, process))
             .AddSingleton<IClaimSource>(new SimulatedClaims(settings, cluster.Layout))
             .AddSingleton(provider => (IDeclaredContracts)provider.GetRequiredService<IClaimSource>())
-            .AddSingleton(new Serialization.Serializer(null!)) // Only operations on states use it.
+            .AddSingleton(new Orleans.Serialization.Serializer(null!)) // Only operations on states use it.
             .AddRaftReplication(options =>
             {
                 cluster.Configure(options, Machine);

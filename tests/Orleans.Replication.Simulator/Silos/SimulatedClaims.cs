@@ -1,8 +1,8 @@
 using Orleans.Replication.Cluster.Catalog;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
-using Orleans.Replication.Groups.Contracts;
 using Orleans.Replication.Providers.Storage;
+using Orleans.Replication.Serialization.Contracts;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Simulator.Silos;

@@ -2,9 +2,9 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Options;
 using Newtonsoft.Json;
-using Orleans.Replication.Groups.Contracts;
-using Orleans.Replication.Groups.TypeNames;
-using Orleans.Replication.Groups.Values;
+using Orleans.Replication.Serialization.Contracts;
+using Orleans.Replication.Serialization.TypeNames;
+using Orleans.Replication.Serialization.Values;
 using Orleans.Serialization.Configuration;
 
 namespace Orleans.Replication.Testing.Tests.Contracts;

@@ -1,7 +1,7 @@
 using System.Reflection;
 using Newtonsoft.Json;
 using Newtonsoft.Json.Serialization;
-using Orleans.Replication.Groups.Contracts;
+using Orleans.Replication.Serialization.Contracts;
 
 namespace Orleans.Replication.Testing.Tests.Contracts;
 

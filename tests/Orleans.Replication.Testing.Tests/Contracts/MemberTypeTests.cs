@@ -5,7 +5,7 @@ using System.Collections.ObjectModel;
 using System.Globalization;
 using System.Text;
 using Newtonsoft.Json.Linq;
-using Orleans.Replication.Groups.Contracts;
+using Orleans.Replication.Serialization.Contracts;
 
 namespace Orleans.Replication.Testing.Tests.Contracts;
 

@@ -1,6 +1,7 @@
 using Mono.Cecil;
-using Orleans.Replication.Groups.Values;
 using Orleans.Replication.Raft.Tests.Architecture;
+using Orleans.Replication.Serialization.Json;
+using Orleans.Replication.Serialization.Values;
 using Orleans.Storage;
 
 namespace Orleans.Replication.Tests.Architecture;

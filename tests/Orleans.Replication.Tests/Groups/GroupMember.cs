@@ -21,6 +21,7 @@ using Orleans.Replication.Providers.Streams.Reading;
 using Orleans.Replication.Providers.Transactions;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Tests.Cluster;
+using Orleans.Replication.Serialization.States;
 using Orleans.Runtime;
 using Orleans.Serialization;
 using Orleans.Storage;

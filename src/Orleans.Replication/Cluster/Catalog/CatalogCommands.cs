@@ -2,9 +2,9 @@ using Microsoft.Extensions.Logging;
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
-using Orleans.Replication.Groups.Contracts;
 using Orleans.Replication.Model;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Serialization.Contracts;
 
 namespace Orleans.Replication.Cluster.Catalog;
 

@@ -1,7 +1,7 @@
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
-using Orleans.Replication.Groups.Contracts;
 using Orleans.Replication.Model;
+using Orleans.Replication.Serialization.Contracts;
 
 namespace Orleans.Replication.Cluster.Catalog;
 

@@ -2,7 +2,7 @@ using System.Diagnostics.CodeAnalysis;
 using System.Runtime.ExceptionServices;
 using Orleans.EventSourcing;
 using Orleans.EventSourcing.Common;
-using Orleans.Replication.Groups.Values;
+using Orleans.Replication.Serialization.Values;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Providers.Journals;

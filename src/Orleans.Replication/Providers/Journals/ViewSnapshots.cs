@@ -1,8 +1,10 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Reflection;
 using Orleans.EventSourcing;
-using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Serialization.Binary;
+using Orleans.Replication.Serialization.Classes;
+using Orleans.Replication.Serialization.Shapes;
 using Orleans.Serialization;
 
 namespace Orleans.Replication.Providers.Journals;

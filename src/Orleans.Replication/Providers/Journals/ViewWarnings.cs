@@ -3,7 +3,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Orleans.Replication.Providers.Journals;
 
-/// <summary>Warns of stored views with <see cref="Groups.States.OmittedFields"/>, once for each class in a provider. Thread-safe.</summary>
+/// <summary>Warns of stored views with <see cref="Serialization.Classes.OmittedFields"/>, once for each class in a provider. Thread-safe.</summary>
 internal sealed partial class ViewWarnings(ILogger logger)
 {
     private readonly ConcurrentDictionary<(Type View, string Warning), bool> _given = [];

@@ -7,6 +7,7 @@ using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Jobs;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.StateMachine;
+using Orleans.Replication.Serialization.States;
 using Orleans.Replication.Tables;
 
 namespace Orleans.Replication.Providers.States;

@@ -1,5 +1,5 @@
-using Orleans.Replication.Groups.States;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Serialization.States;
 
 namespace Orleans.Replication.Providers.States;
 

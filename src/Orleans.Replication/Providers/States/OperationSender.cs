@@ -1,7 +1,9 @@
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Methods;
-using Orleans.Replication.Providers.States.Builds;
+using Orleans.Replication.Serialization.Binary;
+using Orleans.Replication.Serialization.Builds;
+using Orleans.Replication.Serialization.Classes;
 using Orleans.Serialization;
 
 namespace Orleans.Replication.Providers.States;

@@ -1,6 +1,6 @@
 using Orleans.Replication.Data;
-using Orleans.Replication.Groups.States;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Serialization.States;
 
 namespace Orleans.Replication.Providers.States;
 

@@ -2,10 +2,10 @@ using System.Reflection;
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
-using Orleans.Replication.Groups.States;
 using Orleans.Replication.Providers.States.Checks;
 using Orleans.Replication.Providers.States.Collections;
 using Orleans.Replication.Providers.States.Leased;
+using Orleans.Replication.Serialization.Classes;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Providers.States;

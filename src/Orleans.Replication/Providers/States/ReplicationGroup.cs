@@ -13,6 +13,8 @@ using Orleans.Replication.Providers.States.Checks;
 using Orleans.Replication.Providers.States.Collections;
 using Orleans.Replication.Providers.States.Leased;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Serialization.Classes;
+using Orleans.Replication.Serialization.States;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Providers.States;

@@ -5,6 +5,8 @@ using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Serialization.Binary;
+using Orleans.Replication.Serialization.States;
 using Orleans.Serialization;
 
 namespace Orleans.Replication.Providers.States;

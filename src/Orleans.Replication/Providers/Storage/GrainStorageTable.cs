@@ -1,9 +1,9 @@
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Tables;
-using Orleans.Replication.Groups.Values;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Serialization.Values;
 using Orleans.Replication.Tables;
 using Orleans.Runtime;
 

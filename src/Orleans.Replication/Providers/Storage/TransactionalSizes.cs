@@ -1,4 +1,4 @@
-using Orleans.Replication.Groups.Values;
+using Orleans.Replication.Serialization.Values;
 using Orleans.Transactions;
 
 namespace Orleans.Replication.Providers.Storage;

@@ -3,7 +3,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Data;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
-using Orleans.Replication.Groups.States;
+using Orleans.Replication.Serialization.Binary;
 using Orleans.Serialization;
 using Orleans.Storage;
 using Orleans.Transactions.Abstractions;

@@ -1,7 +1,7 @@
 using Microsoft.Extensions.DependencyInjection;
 using Newtonsoft.Json;
-using Orleans.Replication.Groups.Contracts;
 using Orleans.Replication.Lifecycle;
+using Orleans.Replication.Serialization.Contracts;
 using Orleans.Serialization;
 using static Orleans.Replication.Simulator.Applications.DeviceBuilds;
 

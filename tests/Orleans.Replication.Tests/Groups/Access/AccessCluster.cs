@@ -5,7 +5,7 @@ using Microsoft.Extensions.Hosting;
 using Orleans.Configuration;
 using Orleans.Hosting;
 using Orleans.Replication.Groups.Access;
-using Orleans.Replication.Groups.States;
+using Orleans.Replication.Serialization.Shapes;
 using Orleans.Replication.Tests.Providers.Clustering;
 using Orleans.Replication.Tests.Silos;
 

@@ -1,11 +1,11 @@
 using System.Buffers;
 using System.Text;
 using Microsoft.Extensions.DependencyInjection;
-using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
-using Orleans.Replication.Groups.Values;
 using Orleans.Replication.Providers.States;
 using Orleans.Replication.Providers.Streams.Logs;
+using Orleans.Replication.Serialization.States;
+using Orleans.Replication.Serialization.Values;
 using Orleans.Replication.Tables;
 using Orleans.Runtime;
 using Orleans.Serialization;

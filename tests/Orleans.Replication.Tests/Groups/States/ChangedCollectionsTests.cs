@@ -4,8 +4,8 @@ using System.Collections.Frozen;
 using System.Collections.Immutable;
 using System.Collections.ObjectModel;
 using Microsoft.Extensions.DependencyInjection;
-using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Serialization.States;
 using Orleans.Replication.Tables;
 using Orleans.Serialization;
 

@@ -4,6 +4,7 @@ using System.Runtime.CompilerServices;
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Serialization.States;
 using Orleans.Replication.Tables;
 using Orleans.Replication.Tests.Providers.States;
 using Orleans.Runtime;

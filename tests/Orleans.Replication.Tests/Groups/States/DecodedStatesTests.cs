@@ -4,6 +4,7 @@ using Microsoft.Extensions.Logging;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Providers.States;
+using Orleans.Replication.Serialization.States;
 using Orleans.Runtime;
 using Orleans.Serialization;
 

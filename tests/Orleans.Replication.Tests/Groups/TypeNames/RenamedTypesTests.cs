@@ -1,7 +1,7 @@
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Hosting;
-using Orleans.Replication.Groups.TypeNames;
 using Orleans.Replication.Providers.Transactions;
+using Orleans.Replication.Serialization.TypeNames;
 using Orleans.Replication.Tests.Providers.Journals;
 using Orleans.Replication.Tests.Silos;
 using Orleans.Runtime;
@@ -161,7 +161,7 @@ public sealed class RenamedTypesTests(RenamedTypesTests.Silo silo) : IClassFixtu
     }
 
     /// <summary>Orleans' default serializer, which writes other names.</summary>
-    private sealed class OtherRelease(Serialization.OrleansJsonSerializer json) : IGrainStorageSerializer
+    private sealed class OtherRelease(Orleans.Serialization.OrleansJsonSerializer json) : IGrainStorageSerializer
     {
         private readonly JsonGrainStorageSerializer _default = new(json);
 

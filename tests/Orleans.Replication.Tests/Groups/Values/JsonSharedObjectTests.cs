@@ -1,6 +1,6 @@
 using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Options;
-using Orleans.Replication.Groups.Values;
+using Orleans.Replication.Serialization.Json;
 using Orleans.Serialization;
 using Orleans.Storage;
 

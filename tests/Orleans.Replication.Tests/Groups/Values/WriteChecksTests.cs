@@ -2,7 +2,8 @@ using CsCheck;
 using Microsoft.Extensions.Options;
 using Microsoft.Extensions.Time.Testing;
 using Newtonsoft.Json;
-using Orleans.Replication.Groups.Values;
+using Orleans.Replication.Serialization.Json;
+using Orleans.Replication.Serialization.Values;
 using Orleans.Serialization;
 using Orleans.Storage;
 

@@ -1,5 +1,5 @@
 using Microsoft.Extensions.DependencyInjection;
-using Orleans.Replication.Groups.States;
+using Orleans.Replication.Serialization.Shapes;
 using Orleans.Serialization;
 using Orleans.Serialization.Serializers;
 

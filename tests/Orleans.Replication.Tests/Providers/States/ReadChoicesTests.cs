@@ -2,8 +2,8 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
-using Orleans.Replication.Groups.States;
 using Orleans.Replication.Providers.States.Checks;
+using Orleans.Replication.Serialization.Classes;
 
 namespace Orleans.Replication.Tests.Providers.States;
 

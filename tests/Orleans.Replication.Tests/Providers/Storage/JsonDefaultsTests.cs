@@ -5,8 +5,9 @@ using Newtonsoft.Json;
 using Newtonsoft.Json.Converters;
 using Newtonsoft.Json.Linq;
 using Newtonsoft.Json.Serialization;
-using Orleans.Replication.Groups.Values;
 using Orleans.Replication.Providers.Storage;
+using Orleans.Replication.Serialization.Json;
+using Orleans.Replication.Serialization.Values;
 using Orleans.Serialization;
 using Orleans.Storage;
 

@@ -24,7 +24,7 @@ public sealed class PublishedStreamTests(PublishedStreamTests.Silo silo) : IClas
 
     private static CancellationToken Cancelled => TestContext.Current.CancellationToken;
 
-    private Serialization.Serializer Serializer => silo.Services(0).GetRequiredService<Serialization.Serializer>();
+    private Orleans.Serialization.Serializer Serializer => silo.Services(0).GetRequiredService<Orleans.Serialization.Serializer>();
 
     [Theory]
     [InlineData("events", "orders")]

@@ -2,7 +2,7 @@ using System.Reflection;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
-using Orleans.Replication.Groups.States;
+using Orleans.Replication.Serialization.Classes;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Providers.States.Checks;

@@ -1,4 +1,4 @@
-using Orleans.Replication.Groups.States;
+using Orleans.Replication.Serialization.Classes;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Providers.States.Checks;

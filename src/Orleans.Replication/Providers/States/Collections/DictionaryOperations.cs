@@ -4,7 +4,8 @@ using System.Runtime.ExceptionServices;
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
-using Orleans.Replication.Providers.States.Builds;
+using Orleans.Replication.Serialization.Binary;
+using Orleans.Replication.Serialization.Builds;
 using Orleans.Serialization;
 
 namespace Orleans.Replication.Providers.States.Collections;

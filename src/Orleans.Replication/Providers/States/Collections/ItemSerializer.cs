@@ -3,6 +3,8 @@ using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Groups.Collections;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Serialization.Binary;
+using Orleans.Replication.Serialization.States;
 using Orleans.Replication.Tables;
 using Orleans.Serialization;
 using Orleans.Serialization.WireProtocol;

@@ -3,6 +3,7 @@ using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Serialization.States;
 
 namespace Orleans.Replication.Providers.States.Collections;
 

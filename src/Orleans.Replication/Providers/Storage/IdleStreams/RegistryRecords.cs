@@ -2,8 +2,8 @@ using System.Diagnostics.CodeAnalysis;
 using System.Runtime.CompilerServices;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Tables;
-using Orleans.Replication.Groups.Values;
 using Orleans.Replication.Internals;
+using Orleans.Replication.Serialization.Values;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Providers.Storage.IdleStreams;

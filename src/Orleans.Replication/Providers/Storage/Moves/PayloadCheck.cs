@@ -1,5 +1,5 @@
 using System.Collections.Concurrent;
-using Orleans.Replication.Groups.Values;
+using Orleans.Replication.Serialization.Values;
 
 namespace Orleans.Replication.Providers.Storage.Moves;
 

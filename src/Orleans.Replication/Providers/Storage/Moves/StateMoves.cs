@@ -4,8 +4,8 @@ using Orleans.Configuration;
 using Orleans.Replication.Cluster.Stores;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
-using Orleans.Replication.Groups.Values;
 using Orleans.Replication.Model;
+using Orleans.Replication.Serialization.Values;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Providers.Storage.Moves;

@@ -4,8 +4,8 @@ using Orleans.Configuration;
 using Orleans.Metadata;
 using Orleans.Replication.Cluster.Stores;
 using Orleans.Replication.Groups.Catalog;
-using Orleans.Replication.Groups.TypeNames;
 using Orleans.Replication.Internals;
+using Orleans.Replication.Serialization.TypeNames;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Providers.Storage.Moves;

@@ -1,8 +1,8 @@
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Providers.Streams.Common;
-using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
-using Orleans.Replication.Groups.Values;
+using Orleans.Replication.Serialization.Binary;
+using Orleans.Replication.Serialization.Values;
 using Orleans.Runtime;
 using Orleans.Serialization;
 using Orleans.Streams;

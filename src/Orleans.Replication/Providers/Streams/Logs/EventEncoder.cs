@@ -1,6 +1,7 @@
-using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
-using Orleans.Replication.Groups.Values;
+using Orleans.Replication.Serialization.Binary;
+using Orleans.Replication.Serialization.States;
+using Orleans.Replication.Serialization.Values;
 using Orleans.Serialization;
 
 namespace Orleans.Replication.Providers.Streams.Logs;

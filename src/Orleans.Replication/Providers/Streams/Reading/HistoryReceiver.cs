@@ -3,6 +3,7 @@ using Orleans.Configuration;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Providers.Streams.Logs;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Serialization.States;
 using Orleans.Runtime;
 using Orleans.Streams;
 

@@ -3,6 +3,7 @@ using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Providers.States;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Serialization.Binary;
 using Orleans.Serialization;
 using static Orleans.Replication.Tests.Providers.States.Builds.ItemVersions;
 

@@ -1,9 +1,9 @@
 using System.Collections.Concurrent;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
-using Orleans.Replication.Groups.States;
 using Orleans.Replication.Providers.States;
 using Orleans.Replication.Providers.States.Collections;
+using Orleans.Replication.Serialization.Classes;
 using Orleans.Replication.Testing.States;
 using Orleans.Runtime;
 using Orleans.Serialization;

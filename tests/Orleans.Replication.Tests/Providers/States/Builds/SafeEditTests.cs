@@ -1,7 +1,7 @@
 using System.Globalization;
 using System.Reflection;
 using Microsoft.Extensions.DependencyInjection;
-using Orleans.Replication.Groups.States;
+using Orleans.Replication.Serialization.Classes;
 using Orleans.Runtime;
 using Values = System.Collections.Generic.Dictionary<(int Section, uint Id), decimal?>;
 

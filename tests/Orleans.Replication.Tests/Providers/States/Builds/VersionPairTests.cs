@@ -1,6 +1,6 @@
 using System.Linq.Expressions;
 using CsCheck;
-using Orleans.Replication.Groups.States;
+using Orleans.Replication.Serialization.Classes;
 
 namespace Orleans.Replication.Tests.Providers.States.Builds;
 

@@ -4,6 +4,7 @@ using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Providers.States;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Serialization.States;
 using Orleans.Replication.Tables;
 using Orleans.Replication.Tests.Grains;
 using Orleans.Replication.Tests.Groups.Tables;

@@ -1,0 +1,193 @@
+using Orleans.Replication.Serialization.Classes;
+using Orleans.Replication.Serialization.Shapes;
+
+namespace Orleans.Replication.Serialization.Contracts;
+
+// The members of one class, and the values of one enum.
+internal sealed partial class ContractComparison
+{
+    private static MemberContract? FindByName(IEnumerable<MemberContract> members, string name) => members
+        .Where(member => member.Name.Equals(name, StringComparison.OrdinalIgnoreCase))
+        .OrderBy(member => member.Name != name).FirstOrDefault();
+
+    private static bool HaveOneName(MemberContract one, MemberContract other) =>
+        one.Name.Equals(other.Name, StringComparison.OrdinalIgnoreCase);
+
+    /// <summary>Returns a class and its inner classes in the form that the check of each read has of them.</summary>
+    private static WireShape ShapeOf(TypeContract type, Func<StoredType, TypeContract?> find, bool isInner = false)
+    {
+        var shape = WireShape.OfClass(type.Sections);
+        shape.NotedNames.Add([]);
+        foreach (var member in type.LiveMembers)
+        {
+            var stored = member.Type.WithoutNull;
+            var inner = find(stored) switch
+            {
+                { Kind: TypeKind.Class or TypeKind.Struct } found => isInner ? new(WireKind.Object) : ShapeOf(found, find, isInner: true),
+                { Kind: TypeKind.Enum } found => new(FrameworkTypes.KindOf(found.Numbers)),
+                _ => new WireShape(FrameworkTypes.KindOf(stored)),
+            };
+            shape.Members[member.Place] = (inner, member.Name);
+            shape.NotedNames[0][member.Place] = member.Name;
+            if (member.HasId)
+                shape.ExplicitIds.Add(member.Place);
+        }
+
+        return shape;
+    }
+
+    private void CompareMembers(TypeContract former, TypeContract now, MemberPath path)
+    {
+        if (IsBinary)
+            CompareByPlace(former, now, path);
+        else
+            CompareByName(former, now, path);
+    }
+
+    private void CompareByPlace(TypeContract former, TypeContract now, MemberPath path)
+    {
+        var places = now.Members.DistinctBy(member => member.Place).ToDictionary(member => member.Place);
+        var keepsPlaces = former.LiveMembers.All(member => places.GetValueOrDefault(member.Place)?.Name == member.Name);
+
+        // Nothing follows the state itself, so it can gain one section at its end: all members move into a new base class.
+        var hasGrown = path.Parent is null && keepsPlaces && now.Sections == former.Sections + 1;
+        if (former.Sections != now.Sections && !hasGrown)
+        {
+            Break(path, "has changed between a class and a record, or has other base classes, so Orleans fails or reads other "
+                + $"values. Undo that. {Misreading.RecordRemedy}");
+            return;
+        }
+
+        foreach (var removed in former.Members.Where(member => !places.ContainsKey(member.Place)))
+            _retired.Add(now, removed, _formerSet, _former.Format);
+        var storedPlaces = former.LiveMembers.Select(member => member.Place).ToHashSet();
+        var added = now.Members.FindAll(member => !storedPlaces.Contains(member.Place));
+        if ((!keepsPlaces || added.Count > 0) && MovedMembers.Find(ShapeOf(former, FindFormer), ShapeOf(now, Find)) is { } moved)
+        {
+            Break(moved.Path is null ? path : path.To(moved.Path), moved.Problem);
+            return;
+        }
+
+        foreach (var stored in former.Members)
+        {
+            if (places.TryGetValue(stored.Place, out var member))
+                CompareInPlace(stored, member, path.To(member.Name));
+            else if (!stored.IsRetired && added.Exists(other => HaveOneName(other, stored)))
+                Break(path.To(stored.Name), $"has another [Id], and loses its stored value. Give it [Id({stored.Place.Id})] again.");
+        }
+
+        foreach (var member in now.Marks.Contains(ContractMarks.NoInitializers) ? added : [])
+        {
+            Note(path.To(member.Name), "is new in a class without a public parameterless constructor. In a stored value it "
+                + "reads as 0 or null, whatever its initializer says.");
+        }
+    }
+
+    private void CompareInPlace(MemberContract stored, MemberContract member, MemberPath path)
+    {
+        if (stored.IsRetired && !HaveOneName(stored, member))
+        {
+            Break(path, $"has the place of the removed member '{stored.Name}', and would read its stored values. "
+                + $"{(member.HasId ? "Give it an [Id] that was never used" : "Keep that parameter, and add the new one after it")}.");
+            return;
+        }
+
+        if (!HaveOneName(stored, member))
+            Note(path, $"was '{stored.Name}', and keeps its stored value. If it is another member, give it a new [Id].");
+        Compare(stored.Type, member.Type, path, isNamed: false);
+    }
+
+    private void CompareByName(TypeContract former, TypeContract now, MemberPath path)
+    {
+        var removed = former.Members.FindAll(member => !member.Type.IsComputed && FindByName(now.Members, member.Name) is null);
+        foreach (var member in removed)
+            _retired.Add(now, member, _formerSet, _former.Format);
+        foreach (var member in now.Members)
+        {
+            var stored = FindByName(former.Members, member.Name);
+            var inner = path.To(member.Name);
+            if (stored is { IsRetired: true } && member.Type.IsComputed)
+                continue;
+            if (member.IsRequired && stored is not { IsRequired: true, IsRetired: false })
+                Break(inner, "is required, so a record without it cannot be read. Make it optional.");
+            if (stored is not null)
+            {
+                Compare(stored.Type, member.Type, inner, isNamed: false);
+            }
+            else if (removed.Find(other => !other.IsRetired && IsAlike(other.Type, member.Type)) is { } renamed)
+            {
+                removed.Remove(renamed);
+                Break(inner, $"looks like '{renamed.Name}' with a new name, and would not get its stored value. If it is, give it "
+                    + $"[JsonProperty(\"{renamed.Name}\")].");
+            }
+        }
+
+        static bool IsAlike(StoredType stored, StoredType now) => stored.WithoutNull.Text == now.WithoutNull.Text
+            || (FrameworkTypes.IsNumber(now.WithoutNull.Text)
+                && FrameworkTypes.ReadsScalar(stored.WithoutNull.Text, now.WithoutNull.Text, isBinary: true));
+    }
+
+    private void CompareValues(TypeContract former, bool wasByName, TypeContract now, bool isByName, MemberPath path)
+    {
+        // JSON reads both forms. But the records keep theirs, also after the converter was added or removed.
+        var hasNumbers = !wasByName || former.Marks.Contains(ContractMarks.RetiredNumbers);
+        var hasNames = wasByName || former.Marks.Contains(ContractMarks.RetiredNames);
+        if (hasNumbers && (isByName || former.Marks.Contains(ContractMarks.RetiredNumbers)))
+            _retired.Mark(now, ContractMarks.RetiredNumbers);
+        if (hasNames && (!isByName || former.Marks.Contains(ContractMarks.RetiredNames)))
+            _retired.Mark(now, ContractMarks.RetiredNames);
+        if (hasNames && IsFirst(former, now, Visit.Names))
+            CompareNames(former, now, path);
+        if (hasNumbers && IsFirst(former, now, Visit.Numbers))
+            CompareNumbers(former, now, path);
+
+        // A smaller type is enough if it holds all values. But the binary format has another encoding without a sign.
+        if (hasNumbers && IsBinary && FrameworkTypes.KindOf(former.Numbers) != FrameworkTypes.KindOf(now.Numbers))
+        {
+            Break(path, $"was stored as an enum of {former.Numbers}, and is now one of {now.Numbers}, which has another encoding. "
+                + "Give the enum its former integer type again.");
+        }
+    }
+
+    private void CompareNames(TypeContract former, TypeContract now, MemberPath path)
+    {
+        var names = now.Values.SelectMany(value => (string[])[value.Name, value.StoredName])
+            .ToHashSet(StringComparer.OrdinalIgnoreCase);
+        foreach (var value in former.Values.Where(value => !value.IsRetired && !names.Contains(value.StoredName)).Take(1))
+        {
+            Break(path, $"stores {ShortNameOf(former.Type)}.{value.Name} by its name, which no longer exists, so the record "
+                + $"cannot be read. Keep that value, or give its successor [EnumMember(Value = \"{value.StoredName}\")].");
+        }
+    }
+
+    private void CompareNumbers(TypeContract former, TypeContract now, MemberPath path)
+    {
+        var name = ShortNameOf(former.Type);
+        var live = former.Values.FindAll(value => !value.IsRetired);
+        var meanings = now.Values.DistinctBy(value => value.Number).ToDictionary(value => value.Number, value => value.Name);
+        var names = now.Values.Select(value => value.Name).ToHashSet();
+        foreach (var value in former.Values.Where(value => !meanings.ContainsKey(value.Number) && !names.Contains(value.Name)))
+        {
+            _retired.Add(now, value);
+            if (!value.IsRetired)
+                Note(path, $"no longer has {name}.{value.Name}. A stored one reads as the number {value.Number}.");
+        }
+
+        var moved = EnumValues.FindMoved(
+            live.ConvertAll(value => (value.Name, value.Number)),
+            now.Values.ConvertAll(value => (value.Name, value.Number)),
+            now.Marks.Contains(ContractMarks.Flags));
+        var misread = live.Find(value => value.Name == moved)
+            ?? former.Values.Find(value => value.IsRetired && meanings.GetValueOrDefault(value.Number, value.Name) != value.Name);
+        if (misread is not null)
+        {
+            var meaning = meanings.TryGetValue(misread.Number, out var other) ? $"now means {other}" : "now has no name";
+            var remedy = misread.IsRetired ? "Give the new value an unused number" : "Give the values their former numbers";
+            Break(path, $"would change: {name}.{misread.Name} was stored as {misread.Number}, which {meaning}. {remedy}.");
+            return;
+        }
+
+        foreach (var value in live.Where(value => !names.Contains(value.Name) && meanings.ContainsKey(value.Number)))
+            Note(path, $"reads a stored {name}.{value.Name} as {meanings[value.Number]}, which has its number.");
+    }
+}

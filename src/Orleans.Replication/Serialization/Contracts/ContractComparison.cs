@@ -1,0 +1,314 @@
+using Orleans.Replication.Raft.Runtime;
+
+namespace Orleans.Replication.Serialization.Contracts;
+
+/// <summary>What a comparison has found for one state. Each text names a member.</summary>
+/// <param name="Breaks">Why a stored record would be unreadable, or read with another value. Each has its remedy.</param>
+/// <param name="Notes">Edits that are safe, but may surprise.</param>
+internal sealed record ContractFindings(List<string> Breaks, List<string> Notes)
+{
+    private const int MaxNamed = 5;
+
+    /// <summary>Returns the first breaks as one text.</summary>
+    public string Summary => string.Join(' ', Breaks.Take(MaxNamed))
+        + (Breaks.Count > MaxNamed ? $" There are {Breaks.Count - MaxNamed} more." : "");
+}
+
+/// <summary>The way from a state to one of its members. It is only turned into text for a finding.</summary>
+internal sealed record MemberPath(string Step, MemberPath? Parent = null)
+{
+    private const int MaxSteps = 12;
+
+    public MemberPath To(string member) => new($".{member}", this);
+
+    public MemberPath ToItems() => new("[]", this);
+
+    public override string ToString()
+    {
+        var steps = new List<string>();
+        for (var path = this; path is not null; path = path.Parent)
+            steps.Add(path.Step);
+        steps.Reverse();
+        if (steps.Count > MaxSteps)
+            steps = [steps[0], ".…", .. steps[^(MaxSteps - 2)..]];
+        return $"'{string.Concat(steps)}'";
+    }
+}
+
+/// <summary>
+/// Compares the contract of one state in two builds. It answers whether the later build reads the records of the former
+/// one. A test and a starting silo use this same comparison.
+/// </summary>
+/// <remarks>Classes are paired by the members that hold them, because their names can change. Each pair is visited once.</remarks>
+internal sealed partial class ContractComparison
+{
+    private const string KeepType = "Give it its former type again, and add a new member that is filled from it.";
+
+    private readonly ContractSet _formerSet;
+    private readonly ContractSet _set;
+    private readonly StateContract _former;
+    private readonly StateContract _now;
+    private readonly Retirements _retired;
+    private readonly ContractFindings _found = new([], []);
+    private readonly HashSet<(string Former, string Now, Visit Kind)> _visited = [];
+
+    /// <summary>A chain of classes can be longer than the stack is deep.</summary>
+    private readonly Queue<(TypeContract Former, TypeContract Now, MemberPath Path)> _waiting = [];
+
+    private ContractComparison(ContractSet formerSet, StateContract former, ContractSet set, StateContract now, Retirements retired)
+    {
+        _formerSet = formerSet;
+        _former = former;
+        _set = set;
+        _now = now;
+        _retired = retired;
+    }
+
+    private enum Visit
+    {
+        Name,
+        Subclasses,
+        Members,
+        RootMembers,
+        Numbers,
+        Names,
+    }
+
+    private bool IsBinary => _now.IsBinary;
+
+    private bool NamesObjects => !IsBinary && _former.Naming >= StoredNaming.Objects;
+
+    /// <param name="retired">Collects what only the former build has.</param>
+    public static ContractFindings Compare(
+        ContractSet formerSet, StateContract former, ContractSet set, StateContract now, Retirements retired)
+    {
+        var comparison = new ContractComparison(formerSet, former, set, now, retired);
+        comparison.Run();
+        return comparison._found;
+    }
+
+    private static string ShortNameOf(StoredType type) => Uri.UnescapeDataString(type.Name.Split('.', '+')[^1].Split('`')[0]);
+
+    private void Run()
+    {
+        if (_former.Format == StateContract.Other || _now.Format == StateContract.Other)
+            return;
+        if (_former.IsBinary != _now.IsBinary)
+        {
+            _found.Breaks.Add($"It was stored {(_former.IsBinary ? "in the binary format" : "as JSON")}, which the provider's "
+                + "new serializer cannot read. Undo the change of the serializer.");
+            return;
+        }
+
+        Compare(_former.Type, _now.Type, new(_now.Type.Arguments is [] ? ShortNameOf(_now.Type) : "state"), isNamed: false);
+        var unchanged = _set.SharedWith(_formerSet);
+        while (_waiting.TryDequeue(out var next))
+        {
+            if (!ReferenceEquals(next.Former, next.Now) || !unchanged.Contains(next.Now))
+                CompareMembers(next.Former, next.Now, next.Path);
+        }
+    }
+
+    private TypeContract? FindFormer(StoredType type) => _formerSet.Find(_former.Format, type);
+
+    private TypeContract? Find(StoredType type) => _set.Find(_now.Format, type);
+
+    private bool IsFirst(TypeContract former, TypeContract now, Visit kind) => _visited.Add((former.Type.Text, now.Type.Text, kind));
+
+    private void Break(MemberPath path, string problem) => _found.Breaks.Add($"{path} {problem}");
+
+    private void Note(MemberPath path, string remark) => _found.Notes.Add($"{path} {remark}");
+
+    private void BreakType(StoredType former, StoredType now, MemberPath path) =>
+        Break(path, $"was stored as {former}, and is now {now}, which may fail or read another value. {KeepType}");
+
+    /// <param name="isNamed">True within the name of a class that the records have, such as the <c>int</c> of a list.</param>
+    private void Compare(StoredType former, StoredType now, MemberPath path, bool isNamed)
+    {
+        var (stored, read) = (former.WithoutNull, now.WithoutNull);
+        if (stored.IsOpaque || read.IsOpaque || stored.IsComputed || stored.Text == FrameworkTypes.Object)
+            return;
+        if (read.IsComputed)
+        {
+            Break(path, "can no longer be set, so its stored value would not be read. Give it a setter, or a parameter of the "
+                + "constructor with its name.");
+            return;
+        }
+
+        var formerClass = FindFormer(stored.IsByName ? stored.Arguments[0] : stored);
+        var nowClass = Find(read.IsByName ? read.Arguments[0] : read);
+        if (formerClass?.Kind == TypeKind.Opaque || nowClass?.Kind == TypeKind.Opaque)
+            return;
+        if (read.Text == FrameworkTypes.Object)
+        {
+            // Without a declared type, only the name of a class says what a value is.
+            var hasName = formerClass?.Kind == TypeKind.Abstract || FrameworkTypes.IsInterface(stored.Name)
+                || (NamesObjects && (formerClass?.Kind is TypeKind.Class or TypeKind.Struct || stored.Name == "string"));
+            if (isNamed || !hasName)
+                BreakType(former, now, path);
+            return;
+        }
+
+        var wasNull = former.IsNullable || (formerClass?.Kind == TypeKind.Class && path.Parent is not null);
+        var holdsNull = now.IsNullable || nowClass?.Kind is TypeKind.Class or TypeKind.Abstract || read.Name == "string";
+        if (isNamed && (former.IsNullable != now.IsNullable || (formerClass is null) != (nowClass is null)))
+            BreakType(former, now, path);
+        else if (wasNull && !holdsNull && (former.IsNullable || nowClass?.Kind == TypeKind.Struct))
+            Break(path, $"could be null, and is now {now}, which has no null. {KeepType}");
+        else if (!TryCompare(stored, formerClass, read, nowClass, path, isNamed))
+            BreakType(former, now, path);
+        else if (!IsBinary && now.IsNullable && !former.IsNullable)
+            Note(path, "has become nullable. JSON usually leaves out 0 and false, so such a stored value reads as null.");
+    }
+
+    /// <returns>False if the types themselves do not fit. Differences within them are reported.</returns>
+    private bool TryCompare(
+        StoredType stored, TypeContract? former, StoredType read, TypeContract? now, MemberPath path, bool isNamed)
+    {
+        if (former is not null && now is not null && (former.Kind == TypeKind.Enum) == (now.Kind == TypeKind.Enum))
+        {
+            if (isNamed)
+                RequireName(former, now, path);
+            if (former.Kind == TypeKind.Enum)
+                CompareValues(former, stored.IsByName, now, read.IsByName, path);
+            else
+                CompareClasses(former, now, path);
+            return true;
+        }
+
+        if (former?.Kind is not (null or TypeKind.Enum) || now?.Kind is not (null or TypeKind.Enum))
+            return false;
+        if (stored.IsByName)
+            return read.Name == "string";
+
+        // An enum is its number, but not the text of its number.
+        if (former is not null)
+            return FrameworkTypes.IsInteger(read.Name) && FrameworkTypes.ReadsScalar(former.Numbers.Name, read.Name, IsBinary);
+        if (now is not null)
+            return FrameworkTypes.ReadsScalar(stored.Name, now.Numbers.Name, IsBinary);
+        if (stored.Arguments.Length != read.Arguments.Length)
+            return false;
+        if (stored.Arguments.Length > 0)
+            return TryCompareCollections(stored, read, path, isNamed);
+        if (isNamed ? stored.Name != read.Name : !FrameworkTypes.ReadsScalar(stored.Name, read.Name, IsBinary))
+            return false;
+        if (FrameworkTypes.Rounds(stored.Name, read.Name))
+            Note(path, $"was stored as {stored}. As {read}, a large number is rounded.");
+        if ((stored.Name, read.Name) is ("DateTime", "DateTimeOffset"))
+            Note(path, "was stored as DateTime. A value without a Kind gets the offset of the silo's time zone. UTC stays UTC.");
+        if (FrameworkTypes.LimitsRange(stored.Name, read.Name))
+            Note(path, $"was stored as {stored}. As {read}, a record with NaN, infinity or a number beyond ±7.9e28 cannot be read.");
+        return true;
+    }
+
+    private bool TryCompareCollections(StoredType stored, StoredType read, MemberPath path, bool isNamed)
+    {
+        // The binary serializer names the class of a value if that is not the declared type.
+        var hasName = IsBinary ? FrameworkTypes.IsInterface(stored.Name)
+            : FrameworkTypes.IsSequence(stored) ? _former.Naming == StoredNaming.All
+            : NamesObjects;
+        var fits = isNamed ? stored.Name == read.Name
+            : hasName ? FrameworkTypes.Holds(stored.Name, read.Name)
+            : IsBinary ? FrameworkTypes.ReadsBinary(stored.Name, read.Name)
+            : FrameworkTypes.ReadsJson(stored.Name, read.Name);
+
+        // A class reads the items of its interface, whatever name the record has for them.
+        var isUnwrapped = IsBinary && hasName && !isNamed && !FrameworkTypes.IsInterface(read.Name)
+            && stored.Name is not ("IEnumerable" or "ICollection" or "IReadOnlyCollection")
+            && FrameworkTypes.ReadsBinary(read.Name, stored.Name);
+        if (isUnwrapped)
+            Note(path, $"was stored as {stored}. {read} reads it, unless a stored value is a sorted or immutable collection.");
+        else if (!fits)
+            return false;
+        foreach (var (formerItem, item) in stored.Arguments.Zip(read.Arguments))
+            Compare(formerItem, item, path.ToItems(), isNamed || (hasName && !isUnwrapped));
+        return true;
+    }
+
+    /// <summary>Finds the class that reads each class which a member could hold.</summary>
+    private void CompareClasses(TypeContract former, TypeContract now, MemberPath path)
+    {
+        if (!IsFirst(former, now, Visit.Subclasses))
+            return;
+        var candidates = now.Subclasses.Select(Find).OfType<TypeContract>().Prepend(now)
+            .Where(one => one.Kind != TypeKind.Abstract).ToList();
+        if (former.Kind != TypeKind.Abstract)
+        {
+            var named = NamesObjects ? candidates.Find(one => IsFoundBy(one, former.Name)) : null;
+            if ((named ?? now).Kind == TypeKind.Abstract)
+                Break(path, $"can hold a stored {former.Type}, but its class is abstract now. Keep a class that can be created.");
+            else
+                Pair(former, named ?? now, path, NamesObjects);
+        }
+
+        var byName = candidates.ToLookup(one => one.Type.Text);
+        foreach (var subclass in former.Subclasses.Select(FindFormer).OfType<TypeContract>())
+        {
+            var inner = new MemberPath($"({ShortNameOf(subclass.Type)})", path);
+            var successor = byName[subclass.Type.Text].Concat(candidates).FirstOrDefault(one => IsFoundBy(one, subclass.Name));
+            if (successor is not null)
+                Pair(subclass, successor, inner, isNamed: true);
+            else if (!now.Subclasses.Exists(one => one.IsOpaque && one.Arguments[0].Name == subclass.Type.Name))
+                Break(path, $"can hold a stored {subclass.Type}, which this build lacks. Keep that class. {RenameAdvice(subclass.Name)}");
+        }
+    }
+
+    private void Pair(TypeContract former, TypeContract now, MemberPath path, bool isNamed)
+    {
+        if (former.Kind == TypeKind.Opaque || now.Kind == TypeKind.Opaque)
+            return;
+        Invariant.Holds(former.Kind != TypeKind.Abstract && now.Kind != TypeKind.Abstract, "Only objects have members.");
+        if (isNamed)
+            RequireName(former, now, path);
+        if (IsFirst(former, now, path.Parent is null ? Visit.RootMembers : Visit.Members))
+            _waiting.Enqueue((former, now, path));
+    }
+
+    /// <summary>Requires that each name which records have for a class leads to its successor.</summary>
+    private void RequireName(TypeContract former, TypeContract now, MemberPath path)
+    {
+        if (!IsFirst(former, now, Visit.Name))
+            return;
+        foreach (var name in former.RetiredNames.Prepend(former.Name))
+        {
+            if (!IsFoundBy(now, name) && !IsOnlyChoice(former, now, name))
+                Break(path, $"was stored with the class name {Show(name)}, which does not lead to {now.Type}. {RenameAdvice(name)}");
+            else if (name.FullName != now.Name.FullName || (IsBinary && name.Alias != now.Name.Alias))
+                RetireName(now, name);
+        }
+
+        if (former.Type.Arguments.Length != now.Type.Arguments.Length)
+            BreakType(former.Type, now.Type, path);
+        foreach (var (formerArgument, argument) in former.Type.Arguments.Zip(now.Type.Arguments))
+            Compare(formerArgument, argument, path.ToItems(), isNamed: true);
+    }
+
+    private void RetireName(TypeContract now, ClassName name)
+    {
+        // The binary serializer has stored only the alias.
+        if (!IsBinary || name.Alias is null || name.Alias != now.Name.Alias)
+            _retired.Add(now, name);
+    }
+
+    /// <summary>The rules of Orleans for binary values, and those of <see cref="TypeNames.RenamedTypes"/> for JSON.</summary>
+    private bool IsFoundBy(TypeContract now, ClassName name)
+    {
+        var plain = Uri.UnescapeDataString(name.FullName);
+        if (IsBinary)
+            return now.Aliases.Contains(name.Alias ?? plain) || (name.Alias ?? name.FullName) == now.Type.Name;
+        return name.FullName == now.Type.Name || now.FormerNames.Contains(name.FullName) || now.Aliases.Contains(plain)
+            || (name.Alias is not null && now.Aliases.Contains(name.Alias));
+    }
+
+    /// <summary>The rule of <see cref="TypeNames.DeclaredTypes"/>: JSON takes the declared class if no other can be meant.</summary>
+    private bool IsOnlyChoice(TypeContract former, TypeContract now, ClassName name) =>
+        !IsBinary && name.Alias is null && now is { Kind: not TypeKind.Abstract, Aliases: [_, ..], Subclasses: [] }
+        && (name.FullName != former.Type.Name || Find(former.Type) is null)
+        && former.LiveMembers.All(member => FindByName(now.Members, member.Name) is not null);
+
+    private string Show(ClassName name) => $"'{(IsBinary ? name.Alias : null) ?? Uri.UnescapeDataString(name.FullName)}'";
+
+    private string RenameAdvice(ClassName name) => IsBinary || name.Alias is not null
+        ? $"If it was renamed, give it [Alias(\"{name.Alias ?? Uri.UnescapeDataString(name.FullName)}\")]."
+        : $"If it was renamed, call AddRaftFormerTypeName(\"{Uri.UnescapeDataString(name.FullName)}\", typeof(NEW CLASS)).";
+}

@@ -1,0 +1,103 @@
+using Orleans.Configuration;
+using Orleans.Replication.Groups.Catalog;
+
+namespace Orleans.Replication.Serialization.Contracts;
+
+/// <summary>A state that this build declares.</summary>
+/// <param name="Build">Has the types of all states of the build.</param>
+/// <param name="Place">The name of its provider in the catalog.</param>
+internal sealed record DeclaredContract(ContractSet Build, StateContract State, string Place)
+{
+    public StateAddress Address => State.Address;
+
+    public long Hash { get; } = Build.HashOf(State);
+
+    public string Permit => ContractSet.PermitOf(Address, Hash);
+}
+
+/// <summary>Which states are described. The description of some states runs <see cref="JsonExtensions"/>.</summary>
+internal enum DescribedStates
+{
+    /// <summary>The states whose description runs no code of the application.</summary>
+    Plain,
+
+    /// <summary>Also the states of which this process has stored or read a value. Their converters have run already.</summary>
+    Used,
+    All,
+}
+
+/// <summary>The contracts of the states that a silo declares. Thread-safe.</summary>
+internal interface IDeclaredContracts
+{
+    /// <summary>True if each declared state has been described.</summary>
+    bool IsComplete { get; }
+
+    /// <summary>Describes each of these states once. Never throws because of a class.</summary>
+    /// <returns>All states that have been described so far. A later result starts with an earlier one.</returns>
+    IReadOnlyList<DeclaredContract> Describe(DescribedStates states, CancellationToken cancellationToken);
+}
+
+/// <summary>How the contract of a build relates to the one that the cluster has noted.</summary>
+/// <param name="Break">A new break that is not accepted; null if there is none.</param>
+/// <param name="Merged">The contract of the build with the retired members; null if it is current already.</param>
+internal sealed record ContractVerdict(DeclaredContract Own, NotedContract? Noted, OpenBreak? Break, ContractSet? Merged);
+
+/// <summary>The rules for the start of a silo, as pure functions (docs/build/changing-classes.md).</summary>
+internal static class ContractRules
+{
+    /// <summary>The number of contracts of one state that are recognized. Each needs eight bytes.</summary>
+    public const int MaxServed = 1024;
+
+    private const int MaxBreaks = 8;
+    private const int MaxBreakLength = 4000;
+
+    /// <summary>A build that has served has no new break: a rollback and a restart must always work.</summary>
+    public static bool HasServed(NotedContract? noted, long hash) => noted?.Served.Contains(hash) == true;
+
+    public static ContractVerdict Judge(DeclaredContract own, NotedContract? noted, IEnumerable<string> permits)
+    {
+        if (noted?.Current == own.Hash)
+            return new(own, noted, Break: null, Merged: null);
+        var contract = own.Build.Only(own.State);
+        if (noted?.Unpack(contract) is not { } former || former.States.GetValueOrDefault(own.Address) is not { } formerState)
+            return new(own, noted, Break: null, contract);
+        var retired = new Retirements();
+        var found = ContractComparison.Compare(former, formerState, contract, own.State, retired);
+        var isOpen = found.Breaks.Count > 0 && !HasServed(noted, own.Hash) && !permits.Contains(own.Permit);
+        var text = found.Summary.Length > MaxBreakLength ? $"{found.Summary[..MaxBreakLength]}…" : found.Summary;
+        return new(own, noted, isOpen ? new(own.Hash, own.Permit, text) : null, retired.AddTo(contract));
+    }
+
+    /// <summary>For a state without records: nothing can be misread, and no former member needs to be remembered.</summary>
+    public static ContractVerdict WithoutRecords(ContractVerdict verdict) => verdict with
+    {
+        Noted = verdict.Noted is null ? null : verdict.Noted with { Breaks = [] },
+        Break = null,
+        Merged = verdict.Own.Build.Only(verdict.Own.State),
+    };
+
+    /// <summary>Returns what the cluster notes when the build serves.</summary>
+    /// <param name="maxPackedBytes">A larger contract is noted only by its hash. The next build is then not compared.</param>
+    public static NotedContract Next(ContractVerdict verdict, IEnumerable<string> permits, int maxPackedBytes)
+    {
+        var (own, noted, _, merged) = verdict;
+
+        // A safe edit does not repair the records that its predecessor misreads.
+        var inherited = HasServed(noted, own.Hash) || permits.Contains(own.Permit) ? null : noted?.Break;
+        var added = verdict.Break ?? (inherited is null ? null : inherited with { Build = own.Hash });
+        var breaks = (noted?.Breaks ?? []).Concat(added is null ? [] : [added]).Where(open => !permits.Contains(open.Permit));
+        var served = (noted?.Served ?? []).Where(hash => hash != own.Hash).Append(own.Hash);
+        var packed = merged is null ? noted!.Packed : NotedContract.Pack(merged);
+        var fits = merged is null || packed.Length <= maxPackedBytes;
+        return new([.. served.TakeLast(MaxServed)], [.. breaks.TakeLast(MaxBreaks)], fits ? packed : default);
+    }
+
+    /// <summary>Names the state, what would happen to its records, and how to accept that.</summary>
+    /// <param name="index">The position of the permit in the setting.</param>
+    public static string Describe(StateAddress state, OpenBreak open, int index = 0)
+    {
+        var setting = $"{RaftReplicationOptions.ConfigurationSection}:{nameof(RaftReplicationOptions.CatalogChanges)}:{index}";
+        return $"This build would misread {state}. {open.Text} If the change is deliberate, accept it with the setting "
+            + CatalogConflict.ForShell($"{setting}={open.Permit}");
+    }
+}

@@ -1,0 +1,243 @@
+using System.Globalization;
+using System.IO.Hashing;
+using System.Text;
+using Orleans.Replication.Groups.Catalog;
+
+namespace Orleans.Replication.Serialization.Contracts;
+
+/// <summary>For which values JSON stores the name of the class, also if that is the declared one.</summary>
+internal enum StoredNaming
+{
+    None,
+    Objects,
+
+    /// <summary>Objects and lists. This is Orleans' default.</summary>
+    All,
+}
+
+internal enum TypeKind
+{
+    Class,
+    Struct,
+
+    /// <summary>An abstract class or an interface. Only its subclasses are stored.</summary>
+    Abstract,
+    Enum,
+
+    /// <summary>The class could not be described.</summary>
+    Opaque,
+}
+
+/// <summary>Identifies a declared state in all builds of an application.</summary>
+/// <param name="Provider">Such as <c>storage/Default</c>. Replicated states have only their kind, because they can move.</param>
+internal readonly record struct StateAddress(string GrainType, string StateName, string Provider)
+{
+    /// <summary>The name of the state in the catalog.</summary>
+    public string CatalogName => DataNames.Of(DataNames.Grain, DataNames.Of(GrainType, StateName));
+
+    public override string ToString() =>
+        $"the {(StateName.Length == 0 ? "journal" : $"state '{StateName}'")} of the grain type '{GrainType}' in '{Provider}'";
+}
+
+/// <summary>A declared state, and the type that it stores.</summary>
+/// <param name="Format">
+/// <c>binary</c>, <c>json</c>, or <c>other</c> for a serializer of the application. JSON with settings of its own has the
+/// provider as a suffix, because it can store a class differently.
+/// </param>
+internal sealed record StateContract(StateAddress Address, string Format, StoredNaming Naming, StoredType Type)
+{
+    public const string Binary = "binary";
+    public const string Json = "json";
+    public const string Other = "other";
+
+    public bool IsBinary => Format == Binary;
+}
+
+/// <summary>A stored member of a class.</summary>
+/// <param name="Name">For JSON, the stored name.</param>
+/// <param name="Place">For the binary serializer: see <see cref="Classes.StoredMember"/>.</param>
+internal sealed record MemberContract(string Name, StoredType Type, (int Section, uint Id) Place = default)
+{
+    /// <summary>False for a parameter of a record that is numbered by its position.</summary>
+    public bool HasId { get; init; } = true;
+
+    /// <summary>True if JSON refuses a record without this member.</summary>
+    public bool IsRequired { get; init; }
+
+    /// <summary>True if only an earlier build had this member. Records may still have it.</summary>
+    public bool IsRetired { get; init; }
+}
+
+/// <summary>A value of an enum.</summary>
+/// <param name="StoredName">What JSON stores if it uses names.</param>
+internal sealed record ValueContract(string Name, long Number, string StoredName, bool IsRetired = false);
+
+/// <summary>A name by which records refer to a class. The binary serializer prefers the alias.</summary>
+internal sealed record ClassName(string FullName, string? Alias);
+
+/// <summary>What one format stores of a class or an enum. Do not change its lists after it was added to a set.</summary>
+internal sealed record TypeContract(string Format, TypeKind Kind, StoredType Type)
+{
+    public List<string> Aliases { get; init; } = [];
+
+    /// <summary>The names from <c>AddRaftFormerTypeName</c>.</summary>
+    public List<string> FormerNames { get; init; } = [];
+
+    /// <summary>The names that this class had in earlier builds.</summary>
+    public List<ClassName> RetiredNames { get; init; } = [];
+
+    public List<MemberContract> Members { get; init; } = [];
+
+    /// <summary>All known subclasses that are not abstract, at any depth.</summary>
+    public List<StoredType> Subclasses { get; init; } = [];
+
+    public List<ValueContract> Values { get; init; } = [];
+
+    /// <summary>See <see cref="ContractMarks"/>.</summary>
+    public SortedSet<string> Marks { get; init; } = new(StringComparer.Ordinal);
+
+    /// <inheritdoc cref="Classes.StoredMembers.Sections"/>
+    public int Sections { get; set; } = 1;
+
+    /// <summary>The integer type of an enum.</summary>
+    public StoredType Numbers { get; set; } = new("int");
+
+    public ClassName Name => new(Type.Name, Aliases.FirstOrDefault());
+
+    public IEnumerable<MemberContract> LiveMembers => Members.Where(member => !member.IsRetired);
+
+    /// <summary>The types that a value of this one can contain or name.</summary>
+    public IEnumerable<StoredType> Contents =>
+        Members.Select(member => member.Type).Concat(Subclasses).Concat(Type.Arguments).SelectMany(type => type.Parts);
+}
+
+/// <summary>Properties of a type that need no value. The words are stored.</summary>
+internal static class ContractMarks
+{
+    public const string Flags = "flags";
+
+    /// <summary>The binary serializer creates the class without a constructor.</summary>
+    public const string NoInitializers = "no-initializers";
+
+    /// <summary>JSON stores this enum by name now, but earlier records have its numbers.</summary>
+    public const string RetiredNumbers = "once-by-number";
+
+    /// <summary>JSON stores this enum by number now, but earlier records have its names.</summary>
+    public const string RetiredNames = "once-by-name";
+
+    public static bool IsMark(string word) => word is Flags or NoInitializers or RetiredNumbers or RetiredNames;
+}
+
+/// <summary>
+/// The contracts of some states, and one table with the types that they contain. A table stays small also if the classes
+/// refer to each other. Not thread-safe while it is filled or hashed.
+/// </summary>
+internal sealed class ContractSet
+{
+    private readonly Dictionary<(string Format, string Type), Entry> _types = [];
+
+    public Dictionary<StateAddress, StateContract> States { get; } = [];
+
+    public IEnumerable<TypeContract> Types => _types.Values.Select(entry => entry.Contract);
+
+    /// <returns>False if the set has that type already.</returns>
+    public bool TryAdd(TypeContract type) => _types.TryAdd((type.Format, type.Type.Text), new(type));
+
+    /// <returns>Null for a type of .NET or of Orleans.</returns>
+    public TypeContract? Find(string format, StoredType type) => _types.GetValueOrDefault((format, type.Text))?.Contract;
+
+    /// <summary>Returns a set with one state of this set, and with only the types of that state.</summary>
+    public ContractSet Only(StateContract state)
+    {
+        var part = new ContractSet { States = { [state.Address] = state } };
+        foreach (var entry in Reach(state.Format, state.Type))
+            part._types.Add((state.Format, entry.Contract.Type.Text), entry);
+        return part;
+    }
+
+    /// <summary>Returns the types that another set shares with this one, together with everything that they contain.</summary>
+    public HashSet<TypeContract> SharedWith(ContractSet other)
+    {
+        var shared = new HashSet<TypeContract>(ReferenceEqualityComparer.Instance);
+        var changed = new Stack<Entry>();
+        var owners = new List<(Entry Inner, Entry Owner)>();
+        foreach (var (key, entry) in _types)
+        {
+            if (!ReferenceEquals(other._types.GetValueOrDefault(key)?.Contract, entry.Contract))
+            {
+                changed.Push(entry);
+                continue;
+            }
+
+            shared.Add(entry.Contract);
+            foreach (var inner in ContentsOf(entry))
+                owners.Add((inner, entry));
+        }
+
+        var ownersOf = owners.ToLookup(pair => pair.Inner, pair => pair.Owner);
+        while (changed.TryPop(out var entry))
+        {
+            foreach (var owner in ownersOf[entry])
+            {
+                if (shared.Remove(owner.Contract))
+                    changed.Push(owner);
+            }
+        }
+
+        return shared;
+    }
+
+    /// <summary>Returns the contracts of a type and of everything that it contains.</summary>
+    public IEnumerable<TypeContract> TypesIn(string format, StoredType root) =>
+        Reach(format, root).Select(entry => entry.Contract);
+
+    /// <summary>
+    /// Identifies the contract of a state. Clusters and data folders store it, so that a build which has served is
+    /// recognized: do not change it for a contract that has the same text.
+    /// </summary>
+    public long HashOf(StateContract state)
+    {
+        // A sum does not depend on the order, and states share the hashes of their common classes.
+        var sum = Hash(ContractText.Write(state));
+        foreach (var entry in Reach(state.Format, state.Type))
+            sum = unchecked(sum + (entry.Hash ??= Hash(ContractText.Write(entry.Contract))));
+        return sum;
+
+        static long Hash(string text) => unchecked((long)XxHash64.HashToUInt64(Encoding.UTF8.GetBytes(text)));
+    }
+
+    /// <summary>Returns the value of <c>CatalogChanges</c> that accepts a break by one contract.</summary>
+    public static string PermitOf(StateAddress state, long hash) => string.Create(
+        CultureInfo.InvariantCulture,
+        $"{CatalogConflict.AsListItem($"contract/{DataNames.Of(state.GrainType, state.StateName)}")}@{hash:x16}");
+
+    private HashSet<Entry> Reach(string format, StoredType root)
+    {
+        var found = EntriesOf(format, root.Parts).ToHashSet();
+        var waiting = new Stack<Entry>(found);
+        while (waiting.TryPop(out var entry))
+        {
+            foreach (var inner in ContentsOf(entry))
+            {
+                if (found.Add(inner))
+                    waiting.Push(inner);
+            }
+        }
+
+        return found;
+    }
+
+    private Entry[] ContentsOf(Entry entry) => entry.Contents ??= EntriesOf(entry.Contract.Format, entry.Contract.Contents);
+
+    private Entry[] EntriesOf(string format, IEnumerable<StoredType> types) =>
+        [.. types.Select(type => _types.GetValueOrDefault((format, type.Text))).OfType<Entry>().Distinct()];
+
+    private sealed class Entry(TypeContract contract)
+    {
+        public TypeContract Contract => contract;
+
+        public long? Hash { get; set; }
+
+        public Entry[]? Contents { get; set; }
+    }
+}

@@ -1,0 +1,218 @@
+using System.IO.Compression;
+using System.Text;
+using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Model;
+
+namespace Orleans.Replication.Serialization.Contracts;
+
+/// <summary>A break that nobody has accepted.</summary>
+/// <param name="Build">The hash of the contract that has the break, or has inherited it.</param>
+/// <param name="Permit">The value of <c>CatalogChanges</c> that accepts it.</param>
+internal sealed record OpenBreak(long Build, string Permit, string Text);
+
+/// <summary>What the cluster has noted of one state.</summary>
+/// <param name="Served">The hashes of the contracts that have served. The last one is current.</param>
+/// <param name="Packed">The text of the current contract with its retired members, compressed.</param>
+internal sealed record NotedContract(IReadOnlyList<long> Served, IReadOnlyList<OpenBreak> Breaks, ReadOnlyMemory<byte> Packed)
+{
+    private const int MaxTextBytes = 16 << 20;
+
+    public long Current => Served[^1];
+
+    /// <summary>The break of the current contract; null if it has none.</summary>
+    public OpenBreak? Break => Breaks.FirstOrDefault(open => open.Build == Current);
+
+    public static bool AreSame(NotedContract? one, NotedContract? other) => one is null || other is null
+        ? one == other
+        : one.Served.SequenceEqual(other.Served) && one.Breaks.SequenceEqual(other.Breaks)
+            && one.Packed.Span.SequenceEqual(other.Packed.Span);
+
+    public static byte[] Pack(ContractSet contract)
+    {
+        using var packed = new MemoryStream();
+        using (var deflate = new DeflateStream(packed, CompressionLevel.Fastest, leaveOpen: true))
+            deflate.Write(Encoding.UTF8.GetBytes(ContractText.Write(contract)));
+        return packed.ToArray();
+    }
+
+    /// <summary>Reads <c>format | count | hash* | count | (hash | permit | text)* | packed</c>.</summary>
+    public static NotedContract Decode(ReadOnlyMemory<byte> record)
+    {
+        var reader = FieldReader.Record(record);
+        var served = new long[reader.Count()];
+        for (var i = 0; i < served.Length; i++)
+            served[i] = reader.Int64();
+        var breaks = new OpenBreak[reader.Count()];
+        for (var i = 0; i < breaks.Length; i++)
+            breaks[i] = new(reader.Int64(), reader.Text(), reader.Text());
+        return new(served, breaks, reader.Rest().ToArray());
+    }
+
+    public byte[] Encode()
+    {
+        var writer = FieldWriter.Record().Count(Served.Count);
+        foreach (var hash in Served)
+            writer.Int64(hash);
+        writer.Count(Breaks.Count);
+        foreach (var (build, permit, text) in Breaks)
+            writer.Int64(build).Text(permit).Text(text);
+        return writer.Rest(Packed.Span).ToArray();
+    }
+
+    /// <param name="known">The result shares the types that are the same in this set. A comparison skips those.</param>
+    /// <returns>Null if the contract was too large to note, or if a later release has written lines that this one lacks.</returns>
+    public ContractSet? Unpack(ContractSet? known = null)
+    {
+        try
+        {
+            using var deflate = new DeflateStream(new MemoryStream(Packed.ToArray()), CompressionMode.Decompress);
+            using var text = new MemoryStream();
+            var buffer = new byte[16 << 10];
+            while (text.Length <= MaxTextBytes && deflate.Read(buffer) is > 0 and var read)
+                text.Write(buffer, 0, read);
+            return text.Length is 0 or > MaxTextBytes
+                ? null
+                : ContractText.Parse(Encoding.UTF8.GetString(text.GetBuffer(), 0, (int)text.Length), known ?? new());
+        }
+        catch (Exception error) when (error is FormatException or InvalidDataException)
+        {
+            return null;
+        }
+    }
+}
+
+/// <summary>The content of the <see cref="ContractTable"/> at one version.</summary>
+/// <param name="Version">The version of the last change; 0 before the first one.</param>
+internal sealed record NotedContracts(long Version, IReadOnlyDictionary<StateAddress, NotedContract> States)
+{
+    public static readonly NotedContracts Empty = new(0, new Dictionary<StateAddress, NotedContract>());
+}
+
+/// <summary>
+/// The state contracts, in the group <c>default</c>: a <see cref="NotedContract"/> for each state, and an empty header. Every
+/// change writes the header, and expects the version from which it was planned. So of two builds that start at once, the
+/// second one is compared with the first. <c>catalog forget</c> removes the records of a state.
+/// </summary>
+internal sealed class ContractTable() : ProviderTable<ContractTable.Change[]>(TableName), IRestrictedTable, IVersionedTable
+{
+    public const string TableName = "contracts";
+    public const int SinceVersion = 8;
+
+    private static readonly byte[] HeaderKey = [0];
+
+    public int Layout => SinceVersion;
+
+    /// <summary>Creates the command <c>format | count | (key | record)*</c>. An empty record is a removal.</summary>
+    public static Command ToCommand(NotedContracts planned, IReadOnlyList<Change> changes)
+    {
+        var payload = FieldWriter.Record().Count(changes.Count);
+        foreach (var (key, record) in changes)
+            payload.Bytes(key.Span).Bytes(record.Span);
+        return new(TableName, HeaderKey, payload.ToArray(), planned.Version);
+    }
+
+    public static byte[] KeyOf(StateAddress state) =>
+        FieldWriter.Key().Text(state.GrainType).Text(state.StateName).Text(state.Provider).ToKey();
+
+    /// <summary>Reads the table linearizably.</summary>
+    /// <exception cref="ReplicationException">The group has not answered.</exception>
+    public static async Task<NotedContracts> ReadAsync(IGroupClient group, CancellationToken cancellationToken)
+    {
+        List<(ReadOnlyMemory<byte>, long, ReadOnlyMemory<byte>)> rows = [];
+        try
+        {
+            // The first releases cannot scan.
+            if (await group.FindAsync(TableName, HeaderKey, cancellationToken).ConfigureAwait(false) is null)
+                return NotedContracts.Empty;
+            await foreach (var page in group.ScanAsync(new(TableName), cancellationToken).ConfigureAwait(false))
+                rows.AddRange(page.Records.Select(record => (record.Key, record.Version, record.Value)));
+        }
+        catch (ReplicationConfigurationException) when (!group.HasReplica)
+        {
+            // A silo of an earlier release has no such table.
+            return NotedContracts.Empty;
+        }
+
+        return Collect(rows);
+    }
+
+    /// <summary>Reads the table from the replica of this silo; empty without one that is in service.</summary>
+    public static NotedContracts ReadLocal(RaftGroup? replica)
+    {
+        try
+        {
+            using var table = replica?.OpenSnapshot(TableName);
+            return table is null
+                ? NotedContracts.Empty
+                : Collect(table.ScanRange(default, null).Select(row => (row.Key, row.Value.Version, row.Value.Value)));
+        }
+        catch (GroupUnavailableException)
+        {
+            return NotedContracts.Empty;
+        }
+    }
+
+    /// <remarks>A leader of an earlier release must never get such a command, so the table must have begun.</remarks>
+    public ValueTask<string?> FindForbiddenAsync(RaftGroup group, Command command, CancellationToken cancellationToken) =>
+        new(command.ExpectedVersion is not > 0 ? "change contracts that it has not read"
+            : Array.Exists(Read(command.Key.Span, command.Payload), change => change.Record.IsEmpty) ? "remove a contract"
+            : null);
+
+    public override string Describe(in Command command) => "state contracts";
+
+    protected override Change[] Decode(ref FieldReader payload)
+    {
+        var changes = new Change[payload.Count()];
+        for (var i = 0; i < changes.Length; i++)
+            changes[i] = new(payload.Bytes(), payload.Bytes());
+        return changes;
+    }
+
+    protected override bool Validate(in Change[] command, FieldReader key) =>
+        key.Byte() == HeaderKey[0] && key.IsEnd && Array.TrueForAll(command, change =>
+            change.Key.Span.SequenceEqual(KeyOf(ReadKey(change.Key.Span)))
+            && (change.Record.IsEmpty || NotedContract.Decode(change.Record).Served.Count > 0));
+
+    protected override CommandOutcome Apply(in Change[] command, in CommandContext context, IStateTransaction state)
+    {
+        foreach (var (key, record) in command)
+        {
+            if (record.IsEmpty)
+                state.Delete(key.Span);
+            else
+                state.Put(key.Span, record.Span);
+        }
+
+        state.Put(context.Key, FieldWriter.Record().ToArray().AsSpan());
+        return CommandOutcome.Ok();
+    }
+
+    /// <remarks>The build that frees the space must be noted too, or it could not return.</remarks>
+    protected override bool RunsOnFullDisk(in Change[] command) => true;
+
+    private static StateAddress ReadKey(ReadOnlySpan<byte> key)
+    {
+        var reader = FieldReader.Key(key);
+        return new(reader.Text(), reader.Text(), reader.Text());
+    }
+
+    private static NotedContracts Collect(IEnumerable<(ReadOnlyMemory<byte> Key, long Version, ReadOnlyMemory<byte> Value)> rows)
+    {
+        var version = 0L;
+        var states = new Dictionary<StateAddress, NotedContract>();
+        foreach (var row in rows)
+        {
+            if (row.Key.Span.SequenceEqual(HeaderKey))
+                version = row.Version;
+            else
+                states[ReadKey(row.Key.Span)] = NotedContract.Decode(row.Value);
+        }
+
+        return new(version, states);
+    }
+
+    /// <param name="Record">An encoded <see cref="NotedContract"/>; empty to remove the key.</param>
+    internal readonly record struct Change(ReadOnlyMemory<byte> Key, ReadOnlyMemory<byte> Record);
+}

@@ -1,0 +1,48 @@
+using System.Reflection;
+using Orleans.Replication.Serialization.Classes;
+using Orleans.Replication.Serialization.TypeNames;
+using Orleans.Serialization.Configuration;
+
+namespace Orleans.Replication.Serialization.Contracts;
+
+/// <summary>What a build knows of its classes beyond their declarations: their subclasses and former names.</summary>
+internal sealed class KnownClasses(TypeManifestOptions manifest, IEnumerable<FormerTypeName> formerNames)
+{
+    private readonly ILookup<Type, string> _formerNames = formerNames.ToLookup(former => former.Type, former => former.Name);
+    private readonly Dictionary<Assembly, ILookup<Type, Type>> _ofAssemblies = [];
+
+    private ILookup<Type, Type> Serialized => field ??= ByParents(StoredMembers.SerializedIn(manifest));
+
+    /// <summary>Returns the subclasses that have a serializer, and are neither abstract nor generic.</summary>
+    public IEnumerable<Type> SubclassesOf(Type type) => Serialized[type];
+
+    /// <summary>
+    /// Like <see cref="SubclassesOf"/>, for JSON. An application that allows all types needs no attributes. Its subclasses
+    /// are then searched in the assembly of the type.
+    /// </summary>
+    public IEnumerable<Type> JsonSubclassesOf(Type type)
+    {
+        if (type.IsSealed || type.IsDefined(typeof(GenerateSerializerAttribute), inherit: false) || Serialized.Contains(type))
+            return Serialized[type];
+        if (!_ofAssemblies.TryGetValue(type.Assembly, out var classes))
+            _ofAssemblies[type.Assembly] = classes = ByParents(DeclaredTypes.TypesOf(type.Assembly).OfType<Type>());
+        return classes[type];
+    }
+
+    public IEnumerable<string> FormerNamesOf(Type type) =>
+        _formerNames[type.IsGenericType ? type.GetGenericTypeDefinition() : type].Distinct();
+
+    private static ILookup<Type, Type> ByParents(IEnumerable<Type> types) => (
+        from type in types.Distinct()
+        where type is { IsAbstract: false, ContainsGenericParameters: false }
+        from parent in ParentsOf(type)
+        select (Parent: parent, Type: type)).ToLookup(pair => pair.Parent, pair => pair.Type);
+
+    private static IEnumerable<Type> ParentsOf(Type type)
+    {
+        for (var parent = type.BaseType; parent is not null && parent != typeof(object); parent = parent.BaseType)
+            yield return parent;
+        foreach (var implemented in type.GetInterfaces())
+            yield return implemented;
+    }
+}

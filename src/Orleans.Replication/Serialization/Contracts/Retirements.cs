@@ -1,0 +1,66 @@
+namespace Orleans.Replication.Serialization.Contracts;
+
+/// <summary>
+/// Collects what only a former build had, while states are compared. Records may still have it, so the next contract keeps
+/// it. For example, that finds an <c>[Id]</c> which returns two releases later.
+/// </summary>
+internal sealed class Retirements
+{
+    private readonly Dictionary<(string Format, string Type), TypeContract> _changed = [];
+
+    /// <summary>The classes of retired members. The later build may lack them.</summary>
+    private readonly List<TypeContract> _left = [];
+
+    /// <param name="owner">The class of the later build.</param>
+    /// <param name="former">Has the classes of the member, in <paramref name="formerFormat"/>.</param>
+    public void Add(TypeContract owner, MemberContract member, ContractSet former, string formerFormat)
+    {
+        var members = CopyOf(owner).Members;
+        var isBinary = owner.Format == StateContract.Binary;
+        if (members.Exists(other => isBinary ? other.Place == member.Place : other.Name == member.Name))
+            return;
+        members.Add(member with { IsRetired = true });
+        _left.AddRange(former.TypesIn(formerFormat, member.Type).Select(type => type with { Format = owner.Format }));
+    }
+
+    public void Add(TypeContract owner, ValueContract value)
+    {
+        var values = CopyOf(owner).Values;
+        if (!values.Exists(other => other.Name == value.Name && other.Number == value.Number))
+            values.Add(value with { IsRetired = true });
+    }
+
+    public void Add(TypeContract owner, ClassName name)
+    {
+        var names = CopyOf(owner).RetiredNames;
+        if (!names.Contains(name))
+            names.Add(name);
+    }
+
+    public void Mark(TypeContract owner, string mark) => CopyOf(owner).Marks.Add(mark);
+
+    /// <summary>Returns the contracts of the later build with everything that is retired.</summary>
+    public ContractSet AddTo(ContractSet now)
+    {
+        var merged = new ContractSet();
+        foreach (var (address, state) in now.States)
+            merged.States[address] = state;
+        foreach (var type in _changed.Values.Concat(now.Types).Concat(_left))
+            merged.TryAdd(type);
+        return merged;
+    }
+
+    private TypeContract CopyOf(TypeContract owner)
+    {
+        var key = (owner.Format, owner.Type.Text);
+        if (_changed.TryGetValue(key, out var copy))
+            return copy;
+        return _changed[key] = owner with
+        {
+            Members = [.. owner.Members],
+            Values = [.. owner.Values],
+            RetiredNames = [.. owner.RetiredNames],
+            Marks = new(owner.Marks, StringComparer.Ordinal),
+        };
+    }
+}
