@@ -4,6 +4,7 @@ using Orleans.GrainDirectory;
 using Orleans.Metadata;
 using Orleans.Runtime;
 using Orleans.Runtime.GrainDirectory;
+using Orleans.Runtime.Placement;
 
 namespace Orleans.Replication.Providers.GrainDirectories;
 
@@ -32,11 +33,40 @@ internal sealed class PlacementLookups(IServiceProvider services) : IGrainDirect
         var name = properties?.Properties.GetValueOrDefault(WellKnownGrainTypeProperties.GrainDirectory);
         if (string.IsNullOrWhiteSpace(name))
             name = GrainDirectoryAttribute.DEFAULT_GRAIN_DIRECTORY;
-        grainDirectory = services.GetKeyedService<IGrainDirectory>(name) is RaftGrainDirectory raft ? new View(raft, services) : null;
-        return grainDirectory is not null;
+        if (services.GetKeyedService<IGrainDirectory>(name) is not RaftGrainDirectory raft)
+            return false;
+        grainDirectory = new View(raft, services, new(() => HasOnlyKnownPlacement(grainType, properties)));
+        return true;
     }
 
-    internal sealed class View(RaftGrainDirectory directory, IServiceProvider services) : IGrainDirectory
+    private static bool IsKnown(object? part) => part?.GetType().Assembly is { } assembly
+        && (assembly == typeof(RandomPlacement).Assembly || assembly == typeof(PlacementStrategyResolver).Assembly
+            || assembly == typeof(PlacementLookups).Assembly || assembly == typeof(ReplicatedAttribute).Assembly);
+
+    /// <summary>
+    /// False if a director of the application or a filter takes part. A wrong "no entry" would ask it about an active grain,
+    /// and it may then refuse the call or reserve something.
+    /// </summary>
+    private bool HasOnlyKnownPlacement(GrainType grainType, GrainProperties? properties)
+    {
+        if (properties?.Properties.ContainsKey(WellKnownGrainTypeProperties.PlacementFilter) == true)
+            return false;
+        try
+        {
+            var strategy = services.GetRequiredService<PlacementStrategyResolver>().GetPlacementStrategy(grainType);
+            return IsKnown(strategy) && IsKnown(services.GetKeyedService<IPlacementDirector>(strategy.GetType()));
+        }
+        catch (Exception error) when (error is not OutOfMemoryException)
+        {
+            // A silo that cannot place a grain can still call it while it is active. Orleans reports the error if it places.
+            return false;
+        }
+    }
+
+    /// <summary>The directory for one grain type.</summary>
+    /// <param name="hasOnlyKnownPlacement">Lazy, because Orleans' placement depends on the resolvers.</param>
+    internal sealed class View(RaftGrainDirectory directory, IServiceProvider services, Lazy<bool> hasOnlyKnownPlacement)
+        : IGrainDirectory
     {
         private static readonly Task<GrainAddress?> NoEntry = Task.FromResult<GrainAddress?>(null);
 
@@ -51,7 +81,9 @@ internal sealed class PlacementLookups(IServiceProvider services) : IGrainDirect
         public Task<GrainAddress?> Lookup(GrainId grainId) => Lookup(grainId, CancellationToken.None);
 
         public Task<GrainAddress?> Lookup(GrainId grainId, CancellationToken cancellationToken) =>
-            IsCalledByPlacement && directory.IsProbablyAbsent(grainId) ? NoEntry : directory.Lookup(grainId, cancellationToken);
+            IsCalledByPlacement && hasOnlyKnownPlacement.Value && directory.IsProbablyAbsent(grainId)
+                ? NoEntry
+                : directory.Lookup(grainId, cancellationToken);
 
         public Task<GrainAddress?> Register(GrainAddress address) => directory.Register(address);
 

@@ -2,6 +2,7 @@ using System.Diagnostics.CodeAnalysis;
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.GrainDirectory;
 using Orleans.Metadata;
+using Orleans.Placement;
 using Orleans.Replication.Providers.GrainDirectories;
 using Orleans.Runtime.GrainDirectory;
 using Orleans.Runtime.Placement;
@@ -20,6 +21,12 @@ internal static class Lookups
         /// <summary>It also serves the notices for silos that take them only as grain calls.</summary>
         ManagementGrain,
         Placement,
+    }
+
+    public enum OwnCode
+    {
+        Director,
+        Filter,
     }
 
     [Scenario]
@@ -41,6 +48,29 @@ internal static class Lookups
 
         var found = await asking;
         sim.Require((await AddressOfAsync(host)).Equals(found), $"The grain on {host} was found at '{found}'.");
+    }
+
+    [Scenario]
+    public static async Task The_placement_code_of_the_application_is_not_asked_about_an_active_grain(Simulation sim, OwnCode code)
+    {
+        var cluster = await StartAsync(sim, ForAllGrains(sim) with { IsRelaxed = false, More = silo => OnlyWithHint.AddTo(silo, code) });
+        var lagging = await FindFollowerAsync(cluster);
+        var host = cluster.Silos.First(silo => silo != lagging);
+        lagging.Machine.Disk.Fault = DiskFault.Hangs;
+        await host.CallAsync(services =>
+        {
+            PreferThisSilo(services);
+            return WhereAsync(services);
+        });
+
+        var asking = lagging.CallAsync(WhereAsync);
+        await sim.Delay(Ms(100));
+        lagging.Machine.Disk.Fault = DiskFault.None;
+
+        sim.Require((await AddressOfAsync(host)).Equals(await asking), $"The grain is not on {host}.");
+
+        static Task<SiloAddress> WhereAsync(IServiceProvider services) =>
+            services.GetRequiredService<IGrainFactory>().GetGrain<IOrdinary>(OnlyWithHint.Grain).Where();
     }
 
     [Scenario]
@@ -98,6 +128,42 @@ internal static class Lookups
 
     private static RaftGrainDirectory DirectoryOf(IServiceProvider services, string name = GrainDirectoryAttribute.DEFAULT_GRAIN_DIRECTORY) =>
         (RaftGrainDirectory)services.GetRequiredKeyedService<IGrainDirectory>(name);
+
+    /// <summary>Places one grain only for a caller that names its silo.</summary>
+    private sealed class OnlyWithHint : IPlacementDirector, IPlacementFilterDirector, IGrainPropertiesProvider
+    {
+        public static GrainId Grain => GrainId.Create("ordinary", "hinted");
+
+        public static void AddTo(ISiloBuilder silo, OwnCode code)
+        {
+            if (code == OwnCode.Director)
+            {
+                silo.Services.AddKeyedSingleton<IPlacementDirector, OnlyWithHint>(typeof(RandomPlacement));
+                return;
+            }
+
+            silo.Services.AddPlacementFilter<HintFilter, OnlyWithHint>(ServiceLifetime.Transient);
+            silo.Services.AddSingleton<IGrainPropertiesProvider, OnlyWithHint>();
+        }
+
+        public Task<SiloAddress> OnAddActivation(PlacementStrategy strategy, PlacementTarget target, IPlacementContext context) =>
+            Task.FromResult(Choose(target, context.GetCompatibleSilos(target)));
+
+        public IEnumerable<SiloAddress> Filter(
+            PlacementFilterStrategy filterStrategy, PlacementTarget target, IEnumerable<SiloAddress> silos) => [Choose(target, [.. silos])];
+
+        public void Populate(Type grainClass, GrainType grainType, Dictionary<string, string> properties)
+        {
+            if (grainType == Grain.Type)
+                new HintFilter().PopulateGrainProperties(null!, grainClass, grainType, properties);
+        }
+
+        private static SiloAddress Choose(PlacementTarget target, SiloAddress[] silos) =>
+            IPlacementDirector.GetPlacementHint(target.RequestContextData, silos)
+            ?? (target.GrainIdentity == Grain ? throw new InvalidOperationException("The caller has named no silo.") : silos[0]);
+    }
+
+    private sealed class HintFilter() : PlacementFilterStrategy(order: 0);
 
     private sealed class NamedForHeirs(IServiceProvider services) : IGrainDirectoryResolver
     {
