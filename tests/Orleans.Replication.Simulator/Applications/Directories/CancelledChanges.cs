@@ -1,3 +1,5 @@
+using Microsoft.Extensions.DependencyInjection;
+using Orleans.Storage;
 using static Orleans.Replication.Simulator.Applications.DirectoryCluster;
 
 namespace Orleans.Replication.Simulator.Applications;
@@ -16,6 +18,17 @@ internal static class CancelledChanges
         Read,
         SaveAtDeactivation,
         Migration,
+    }
+
+    /// <summary>What a program does with its state object, before it writes another row with it.</summary>
+    public enum Reuse
+    {
+        Read,
+
+        /// <summary>It stops waiting by itself, and reads before the cancelled call has returned.</summary>
+        ReadAtOnce,
+        Reset,
+        ResetOfStoredRow,
     }
 
     [Scenario]
@@ -75,6 +88,38 @@ internal static class CancelledChanges
         await RequireStoredAsync(silo, 1, 2);
         await CallAsync(silo, grain => grain.Add(4));
         await RequireStoredAsync(silo, 1, 2, 4);
+    }
+
+    [Scenario]
+    public static async Task A_cancelled_write_leaves_an_object_alone_that_serves_another_row(Simulation sim, Reuse reuse)
+    {
+        var silo = (await StartSlowAsync(sim)).Silos[0];
+        await silo.CallAsync(async services =>
+        {
+            var storage = services.GetRequiredKeyedService<IGrainStorage>(OrdinaryGrain.Provider);
+            var first = GrainId.Create("row", "first");
+            var second = GrainId.Create("row", "second");
+            var state = new GrainState<int>(1);
+            if (reuse == Reuse.ResetOfStoredRow)
+                await storage.WriteStateAsync("value", first, state);
+            using var patience = new CancellationTokenSource(Patience);
+            var writing = storage.WriteStateAsync("value", first, state, patience.Token);
+            var waiting = reuse == Reuse.ReadAtOnce ? writing.WaitAsync(patience.Token) : writing;
+            await waiting.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            sim.Require(waiting.IsCanceled, "The write was not cancelled.");
+
+            if (reuse is Reuse.Read or Reuse.ReadAtOnce)
+                await storage.ReadStateAsync("value", second, state);
+            else
+                state.ETag = null;
+            await Task.Delay(10 * FlushTime);
+            state.State = 2;
+            await storage.WriteStateAsync("value", second, state);
+
+            await storage.ReadStateAsync("value", first, state);
+            sim.Require(state.State == 1, "The cancelled write was not stored.");
+            return true;
+        });
     }
 
     /// <summary>Orleans' reminder service for most of these grains is on another silo.</summary>
