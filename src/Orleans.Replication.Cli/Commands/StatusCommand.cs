@@ -23,7 +23,7 @@ internal sealed class StatusCommand() : RemoteCommand(
         var streamAlarms = client.Group.Length == 0 ? await AskForStreamAlarmsAsync(client, cancellationToken).ConfigureAwait(false) : [];
         var rules = client.Group.Length == 0 ? await AskForRulesAsync(client, cancellationToken).ConfigureAwait(false) : new();
         var names = await SiloNames.AskAsync(client, cancellationToken).ConfigureAwait(false);
-        var overview = await AskForOverviewAsync(client, cancellationToken).ConfigureAwait(false);
+        var overview = await AskForOverviewAsync(client, withSilos: true, cancellationToken).ConfigureAwait(false);
         var silos = ListSilos(overview, reply, names);
         List<RaisedAlarm> alarms =
         [
@@ -153,12 +153,19 @@ internal sealed class StatusCommand() : RemoteCommand(
         return [UserText.Printable(name), silo.Application ?? missing, silo.Library ?? missing, started ?? missing];
     }
 
-    private static async Task<SiloOverview> AskForOverviewAsync(AdminClient client, CancellationToken cancellationToken)
+    private static async Task<SiloOverview> AskForOverviewAsync(AdminClient client, bool withSilos, CancellationToken cancellationToken)
     {
         try
         {
-            var request = new AdminRequest { Overview = new() { WithSilos = true } };
+            // The silo must give up on a silent member before this tool gives up on the silo.
+            var maxWait = (uint)Math.Ceiling(client.Timeout.TotalMilliseconds / 2);
+            var request = new AdminRequest { Overview = new() { WithSilos = withSilos, MaxBuildWaitMilliseconds = maxWait } };
             return (await client.AskAsync(request, cancellationToken).ConfigureAwait(false)).Overview;
+        }
+        catch (AdminException error) when (withSilos && error.InnerException is OperationCanceledException)
+        {
+            // A silo of an earlier release ignores that limit. Its alarms matter more than the builds.
+            return await AskForOverviewAsync(client, withSilos: false, cancellationToken).ConfigureAwait(false);
         }
         catch (AdminException error)
         {

@@ -39,7 +39,9 @@ internal sealed class LocalOverview(
         var groups = host.Groups;
 
         // This runs beside the checks, because both may wait for the same silent silo.
-        var listing = request.WithSilos ? ListSilosAsync(cancellationToken) : Task.FromResult<IReadOnlyList<ListedSilo>>([]);
+        var listing = request.WithSilos
+            ? ListSilosAsync(BuildWaitOf(request), cancellationToken)
+            : Task.FromResult<IReadOnlyList<ListedSilo>>([]);
         var overview = new SiloOverview
         {
             Name = Name,
@@ -85,6 +87,11 @@ internal sealed class LocalOverview(
         return names.Where(found => !string.IsNullOrEmpty(found.Name)).ToDictionary(found => found.Id, found => found.Name!);
     }
 
+    private static TimeSpan BuildWaitOf(OverviewRequest request) =>
+        TimeSpan.FromMilliseconds(request.MaxBuildWaitMilliseconds) is var wish && wish > TimeSpan.Zero && wish < MaxBuildWait
+            ? wish
+            : MaxBuildWait;
+
     private static ReplicaOverview Describe(RaftGroup group)
     {
         var status = group.GetStatus();
@@ -118,11 +125,11 @@ internal sealed class LocalOverview(
     /// Asks the members themselves. Orleans' table lacks a standby that stays out of Orleans, and a new process that still
     /// waits for a majority.
     /// </summary>
-    private async Task<IReadOnlyList<ListedSilo>> ListSilosAsync(CancellationToken cancellationToken)
+    private async Task<IReadOnlyList<ListedSilo>> ListSilosAsync(TimeSpan maxWait, CancellationToken cancellationToken)
     {
         var members = await Task.WhenAll(ReadMembers().Select(async member =>
         {
-            var answer = await AskForBuildAsync(member.Id, cancellationToken).ConfigureAwait(false);
+            var answer = await AskForBuildAsync(member.Id, maxWait, cancellationToken).ConfigureAwait(false);
             return new ListedSilo
             {
                 PeerId = member.Id,
@@ -136,14 +143,14 @@ internal sealed class LocalOverview(
         return AddSilosWithoutReplicas(members);
     }
 
-    private async Task<AdminResponse?> AskForBuildAsync(string peerId, CancellationToken cancellationToken)
+    private async Task<AdminResponse?> AskForBuildAsync(string peerId, TimeSpan maxWait, CancellationToken cancellationToken)
     {
         var request = new OverviewRequest { OnlyBuild = true };
         if (peerId == host.PeerId)
             return new() { Overview = await DescribeAsync(request, cancellationToken).ConfigureAwait(false) };
         if (!Transport.IsConnected(peerId))
             return null;
-        return await Transport.AskSiloAsync(peerId, new() { Overview = request }, new(MaxBuildWait, time), cancellationToken)
+        return await Transport.AskSiloAsync(peerId, new() { Overview = request }, new(maxWait, time), cancellationToken)
             .ConfigureAwait(false);
     }
 

@@ -46,6 +46,22 @@ internal static class SiloBuilds
         sim.Require(silos.Count == 3 && silent.SequenceEqual([lost.PeerId]), string.Join(' ', silos));
     }
 
+    [Scenario]
+    public static async Task Status_with_a_short_time_limit_shows_the_alarms_beside_a_silent_silo(Simulation sim)
+    {
+        var world = new ApplicationWorld(sim, Settings.Default(sim), []);
+        await world.StartAsync();
+        var paused = world.Deployment.Silos[1];
+        paused.Machine.Process!.Pause();
+
+        var status = await world.Terminal.RequireAsync($"status --json --timeout 2 --at {world.Deployment.Seeds.First()}");
+
+        var silos = JsonNode.Parse(status.Output)!["silos"]!.AsArray().OfType<JsonNode>().ToList();
+        var silent = silos.Where(silo => (bool)silo["isSilent"]!).Select(silo => $"{silo["peerId"]}");
+        sim.Require(!status.Says("Its alarms are unknown"), $"{status}");
+        sim.Require(silent.SequenceEqual([paused.PeerId]) && silos.Count(silo => silo["started"] is not null) == 2, $"{status}");
+    }
+
     private static Settings WithVersion(Settings settings, string version) => settings with
     {
         More = silo => silo.Services.AddSingleton(
