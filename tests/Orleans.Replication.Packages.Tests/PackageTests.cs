@@ -28,7 +28,18 @@ public sealed class PackageTests
     [MemberData(nameof(Packages), DisableDiscoveryEnumeration = true)]
     public void No_package_accepts_the_next_major_version_of_Orleans(string package) => Assert.All(
         Feed.Dependencies(Path.Combine(Feed.Folder, package)).Where(other => other.Key.StartsWith("Microsoft.Orleans", StringComparison.Ordinal)),
-        orleans => Assert.Matches(@"^\[10\.[^,]+(\]|, ?11\.0\.0\))$", orleans.Value));
+        orleans => Assert.Matches(@"^\[10\.[^,]+(\]|, ?11\.0\.0-0\))$", orleans.Value));
+
+    [Theory]
+    [MemberData(nameof(Packages), DisableDiscoveryEnumeration = true)]
+    public void Only_a_preview_needs_a_preview(string package)
+    {
+        var lowest = Feed.Dependencies(Path.Combine(Feed.Folder, package)).Values.Select(range => range.Split(',')[0]);
+
+        Assert.True(IsPreview(Path.GetFileName(package)) || !lowest.Any(IsPreview), $"{package} needs {string.Join(' ', lowest)}.");
+
+        static bool IsPreview(string version) => Regex.IsMatch(version, @"\d-");
+    }
 
     [Theory]
     [MemberData(nameof(Packages), DisableDiscoveryEnumeration = true)]

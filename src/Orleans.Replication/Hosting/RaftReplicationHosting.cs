@@ -8,6 +8,7 @@ using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Access;
 using Orleans.Replication.Hosting;
 using Orleans.Replication.Hosting.Health;
+using Orleans.Replication.Internals;
 using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Providers.Placement;
 using Orleans.Replication.Providers.StateRules;
@@ -30,6 +31,7 @@ public static partial class RaftReplicationExtensions
     /// <param name="builder">The silo.</param>
     /// <param name="configure">Sets options. Runs after the configuration is bound.</param>
     /// <exception cref="ReplicationConfigurationException">The silo uses the groups of other silos.</exception>
+    /// <exception cref="NotSupportedException">The process has a later major version of Orleans, which lacks a needed type.</exception>
     public static ISiloBuilder AddRaftReplication(this ISiloBuilder builder, Action<RaftReplicationOptions>? configure = null)
     {
         ArgumentNullException.ThrowIfNull(builder);
@@ -66,6 +68,8 @@ public static partial class RaftReplicationExtensions
         var isFirst = !services.Any(service => service.ServiceType == typeof(IReplicaLocator));
         if (isFirst)
         {
+            OrleansVersions.Check();
+
             // Remove these classes from the manifest of this silo, so that other silos do not send their calls here.
             services.PostConfigure<GrainTypeOptions>(options => options.Classes.RemoveWhere(type => type.IsDefined(typeof(ReplicatedAttribute), inherit: true)));
             services.AddSingleton<IReplicaLocator, NoReplicas>();
@@ -153,6 +157,7 @@ public static class RaftReplicationServiceCollectionExtensions
 
     private static void AddReplicas(IServiceCollection services)
     {
+        OrleansVersions.Check();
         UnhandledConfigurationErrors.Observe();
         if (services.Any(service => service.ServiceType == typeof(AccessClient)))
             throw new ReplicationConfigurationException(RemoteAccess.HasBoth);

@@ -91,7 +91,7 @@ internal sealed partial class InternalParts(ILoggerFactory loggers)
         return false;
     }
 
-    private static string? VersionOf(Assembly assembly) =>
+    public static string? VersionOf(Assembly assembly) =>
         assembly.GetCustomAttribute<AssemblyInformationalVersionAttribute>()?.InformationalVersion.Split(
             '+', ' ')[0].TrimEnd('.');
 
