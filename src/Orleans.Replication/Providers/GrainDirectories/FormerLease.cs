@@ -6,6 +6,7 @@ using Orleans.Configuration;
 using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Model;
 using Orleans.Replication.Raft.Runtime;
+using Orleans.Replication.Raft.Storage;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Providers.GrainDirectories;
@@ -58,6 +59,22 @@ internal sealed partial class FormerLease(
         catch (Exception error) when (error is ReplicationException or TimeoutException)
         {
             LogNotEnded(former, error);
+        }
+    }
+
+    /// <summary>Removes this silo's note, because it has no lease that the next process would have to end.</summary>
+    public void OnReleased()
+    {
+        // Without the lock, the file may belong to the next process already.
+        if (_notedLock is not { IsClosed: false })
+            return;
+        try
+        {
+            HeldFiles.Delete(Path.Combine(options.Value.DataDirectory, HolderNote.FileName));
+        }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+        {
+            // The next process then repeats the release, which does no harm.
         }
     }
 

@@ -287,8 +287,14 @@ internal sealed partial class SiloLease : ILifecycleParticipant<ISiloLifecycle>,
 
         try
         {
-            if (request is not null && !cancellationToken.IsCancellationRequested)
+            if (request is not null)
+            {
+                if (cancellationToken.IsCancellationRequested)
+                    return;
                 await _client.AskAsync(request, cancellationToken).ConfigureAwait(false);
+            }
+
+            _former.OnReleased();
         }
         catch (Exception error) when (error is ReplicationException or TimeoutException or OperationCanceledException)
         {

@@ -1,9 +1,11 @@
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Logging;
 using Orleans.Configuration;
 using Orleans.Hosting;
 using Orleans.Replication.Hosting;
 using Orleans.Replication.Providers.GrainDirectories;
 using Orleans.Replication.Raft.Storage;
+using Orleans.Replication.Tests.Providers.States;
 using Orleans.Replication.Tests.Silos;
 
 namespace Orleans.Replication.Tests.Providers.GrainDirectories;
@@ -30,6 +32,26 @@ public sealed class FormerLeaseTests
 
         Assert.False(formerLease.IsValid);
         Assert.True(LeaseLink.Of(silos.Services(0)).Lease.HasEnded(former, 0));
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task The_next_silo_reports_a_release_only_if_the_former_one_has_kept_its_lease(bool keepsLease)
+    {
+        Assert.SkipUnless(OperatingSystem.IsLinux() || OperatingSystem.IsWindows(), "Locks have no identity on this system.");
+        using var log = new OrdinaryCodeTests.Entries();
+        await using var silos = await TestSilos.CreateAsync(1, silo => WithLongLease(silo.ConfigureLogging(
+            logging => logging.AddProvider(log).AddFilter<OrdinaryCodeTests.Entries>(null, LogLevel.Information))));
+        await LeaseLink.ActivateAsync(silos.Services(0));
+
+        LeaseLink.Of(silos.Services(0)).IsCut = keepsLease;
+        if (keepsLease)
+            await silos.KillAsync(0);
+        await silos.RestartAsync(0);
+        await LeaseLink.ActivateAsync(silos.Services(0));
+
+        Assert.Equal(keepsLease, log.Of(LogLevel.Information, "Its activation lease was released").Any());
     }
 
     [Fact]
