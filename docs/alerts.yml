@@ -134,7 +134,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} has data that no silo claims."
-          description: "Run 'orleans-replication catalog'. A provider or a grain class may have been renamed. See docs/operate/catalog.md"
+          description: "Run 'orleans-replication catalog'. The silos that use the data may be stopped, or a provider or a grain class may have been renamed. See docs/operate/catalog.md"
 
       - alert: ReplicationBackupIsOld
         expr: min by (job) (orleans_replication_backup_age_seconds) > 26 * 3600

@@ -228,7 +228,8 @@ internal static class CatalogRules
 internal sealed record Unclaimed(CatalogEntry Entry, string Place, string? Successor)
 {
     public override string ToString() => (Successor is null
-        ? $"No silo claims the data of '{Entry.Name}' in '{Place}'. If it was renamed, grains now find empty states."
+        ? $"No silo claims the data of '{Entry.Name}' in '{Place}'. If the silos that use it are stopped or restarting, "
+            + "only start them or wait: the alarm then ends. If it was renamed, grains now find empty states."
         : $"This silo does not claim the data of '{Entry.Name}' in '{Place}', and has the new name '{Successor}'. Its grains do not find that data.")
         + " Use the former name again, or give the data up: orleans-replication catalog "
         + (Entry.Places.Count == 1

@@ -171,7 +171,8 @@ internal static class Alarms
         new("catalog", Warns, "Data is unclaimed", "operate/catalog.md")
         {
             When = "the silo has data that no silo claims",
-            Remedy = "Run 'orleans-replication catalog'. A provider or a grain class may have been renamed.",
+            Remedy = "Run 'orleans-replication catalog'. "
+                + "The silos that use the data may be stopped, or a provider or a grain class may have been renamed.",
             Rules = [new("UnclaimedData", Warning, "15m", "orleans_replication_catalog_unclaimed > 0",
                 "{{ $labels.instance }} has data that no silo claims.")],
         },

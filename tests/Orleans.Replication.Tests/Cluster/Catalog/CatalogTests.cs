@@ -206,6 +206,7 @@ public sealed class CatalogTests
 
         await Wait.UntilAsync("the alarm is raised", async () =>
             (await HealthAsync(silos.Services)).Description?.StartsWith("No silo claims the data of 'group/a'", StringComparison.Ordinal) == true);
+        Assert.Matches("stopped or restarting.*renamed.*catalog forget", (await HealthAsync(silos.Services)).Description);
     }
 
     [Fact]
