@@ -1,7 +1,6 @@
 using System.Collections;
 using System.Collections.Concurrent;
 using System.Reflection;
-using Orleans.Replication.Serialization.TypeNames;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Serialization.Classes;

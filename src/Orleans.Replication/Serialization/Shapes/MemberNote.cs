@@ -1,5 +1,4 @@
 using System.Reflection;
-using Orleans.Replication.Serialization.Contracts;
 
 namespace Orleans.Replication.Serialization.Shapes;
 

@@ -6,7 +6,6 @@ using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Model;
 using Orleans.Replication.Raft.StateMachine;
 using Orleans.Replication.Serialization.Classes;
-using Orleans.Replication.Serialization.Contracts;
 
 namespace Orleans.Replication.Serialization.Shapes;
 
