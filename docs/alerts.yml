@@ -96,6 +96,14 @@ groups:
           summary: "{{ $labels.instance }} has a folder that the cluster does not use, or has met a cluster with the same name."
           description: "Delete nothing. Follow the message in the silo's log, after you know which data is right. See docs/repair/alarms.md#a-folder-that-the-cluster-does-not-use"
 
+      - alert: ReplicationCheckSet-Aside
+        expr: orleans_replication_alarm{check="set-aside"} > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }}: A silo keeps files from before its removal."
+          description: "Do not delete this silo or its disk: the files may be the last copy. If the cluster serves all data, delete the named folder. Otherwise, recover from it. See docs/repair/set-aside.md"
+
       - alert: ReplicationCheckShards
         expr: orleans_replication_alarm{check="shards"} > 0
         for: 2m

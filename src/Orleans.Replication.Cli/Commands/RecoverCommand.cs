@@ -7,6 +7,7 @@ using Orleans.Replication.Cluster.Sites;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Model;
+using Orleans.Replication.Network.Transport;
 using Orleans.Replication.Providers.Clustering.Membership;
 using Orleans.Replication.Providers.GrainDirectories;
 using Orleans.Replication.Raft;
@@ -87,7 +88,10 @@ internal sealed class RecoverCommand : OperatorCommand
     }
 
     private static GroupRecovery RecoveryOf(HeldFolder folder) =>
-        new(folder, folder.Group == ReplicationGroups.Default ? DroppedTables : []);
+        new(folder, folder.Group == ReplicationGroups.Default ? DroppedTables : [])
+        {
+            AcceptsRemoved = SetAsideFolder.IsMarked(folder.DataDirectory),
+        };
 
     private static IEnumerable<string> OtherGroupsIn(string data) => new DirectoryInfo(GroupFolder.GroupsIn(data)).GetDirectories()
         .Select(folder => folder.Name).Where(name => PathNames.IsGroup(name) && name != ReplicationGroups.Default).Order(StringComparer.Ordinal);

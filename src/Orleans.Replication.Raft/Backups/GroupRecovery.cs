@@ -19,6 +19,9 @@ namespace Orleans.Replication.Raft.Backups;
 /// <param name="clusterTables">The tables about the processes of the former cluster. Their records are dropped.</param>
 internal sealed class GroupRecovery(HeldFolder folder, IReadOnlyList<string> clusterTables)
 {
+    /// <summary>True also accepts a survivor that had left the group. It lacks all that was written after that.</summary>
+    public bool AcceptsRemoved { get; init; }
+
     /// <summary>True if the survivor is the only voter already, for example after an earlier recovery.</summary>
     public bool IsNeedless => MembersFile.Read(folder.Members) is { IsRecovering: false } members
         && ConfigurationOnDisk.FindMembers(folder, members).Voters is [var only] && only == members.Member;
@@ -69,7 +72,7 @@ internal sealed class GroupRecovery(HeldFolder folder, IReadOnlyList<string> clu
             throw new RaftStorageException($"'{folder.Path}' belongs to a group with only one voter. There is nothing to recover.");
         if (!members.LogBegun && folder.NewestSnapshot == 0)
             throw new RaftStorageException($"'{folder.Path}' belongs to a member that has no log yet. There is nothing to recover.");
-        if (!all.Contains(members.Member))
+        if (!all.Contains(members.Member) && !(AcceptsRemoved && members.Admitted))
         {
             throw new RaftStorageException(
                 $"'{folder.Path}' belongs to '{members.Member}', which was removed from the group, or has not caught up with it yet. "

@@ -182,8 +182,16 @@ internal sealed class Roster(RaftGroupOptions options, string localId, IConsensu
     /// <summary>The newest committed configuration without this member that a peer has reported.</summary>
     private long _absentAt;
 
+    /// <summary>
+    /// True if the removal of this member is committed. Its role changes earlier, when the removal is in its log. If the log
+    /// still has this member, other members have reported the committed removal.
+    /// </summary>
+    public bool IsRemovalCommitted => engine.Role == RaftRole.Removed
+        && (engine.Configuration.Configuration.Find(localId) is not null || IsRemovalConfirmed
+            || (engine.CommittedConfiguration is { Index: > 0 } committed && committed.Configuration.Find(localId) is null));
+
     /// <summary>True if the log has the removal of this member, and a peer has reported that it is committed.</summary>
-    public bool IsRemovalConfirmed => Interlocked.Read(ref _absentAt) is > 0 and var index && index >= engine.Configuration.Index;
+    private bool IsRemovalConfirmed => Interlocked.Read(ref _absentAt) is > 0 and var index && index >= engine.Configuration.Index;
 
     /// <summary>The leader may have stepped down after it sent the removal. The next leader sends nothing to this member.</summary>
     private bool AwaitsCommitOfRemoval => engine is { Role: RaftRole.Removed, Configuration: var logged }
@@ -214,6 +222,18 @@ internal sealed class Roster(RaftGroupOptions options, string localId, IConsensu
             engine.LeadershipChanged -= Wake;
             engine.ConfigurationChanged -= Wake;
         }
+    }
+
+    /// <summary>Asks the peers whether the removal of this member is committed. Returns with the first confirmation.</summary>
+    public async Task<bool> ConfirmRemovalAsync(CancellationToken cancellationToken)
+    {
+        using var enough = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+        List<Task> asking = IsRemovalCommitted ? [] : [.. peers.Channels.Select(peer => AskAsync(peer.Value, enough.Token))];
+        while (asking.Count > 0 && !IsRemovalCommitted)
+            asking.Remove(await Task.WhenAny(asking).ConfigureAwait(false));
+        await enough.CancelAsync().ConfigureAwait(false);
+        await Task.WhenAll(asking).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        return IsRemovalCommitted;
     }
 
     /// <summary>Reads the committed configuration from a peer's status; null if it contains none.</summary>

@@ -51,7 +51,7 @@ internal sealed class LocalGroupClient(RaftGroup group) : IGroupClient
     public string? Incarnation => group.GetStatus().Incarnation;
 
     /// <inheritdoc/>
-    public string Members => $"a majority of {string.Join(", ", group.GetStatus().Members)}";
+    public string Members => group.NeededVoters;
 
     /// <summary>The replica has applied all changes up to this version.</summary>
     public GroupVersion AppliedVersion => AppliedVersionOf(group);

@@ -44,7 +44,7 @@ internal sealed partial class CatchUp(ILogger logger)
         catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
         {
             var status = group.GetStatus();
-            LogGaveUp(group.Name, timeout, status.Leader ?? "none", status.WaitsFor ?? "Reads that need the leader wait until enough peers are up.");
+            LogGaveUp(group.Name, timeout, status.Leader ?? "none", status.WaitsFor ?? $"Reads that need the leader wait until enough peers are up: {group.NeededVoters}.");
         }
     }
 

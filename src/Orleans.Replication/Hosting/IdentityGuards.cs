@@ -14,8 +14,8 @@ namespace Orleans.Replication.Hosting;
 
 /// <summary>Runs the loops that check which cluster and which groups this silo belongs to, while its groups are open.</summary>
 internal sealed class IdentityGuards(
-    IdentityKeeper keeper, RivalWatch rivals, RemovalWatch removal, SiteKeeper sites, Newcomer newcomer, LifecycleLoops loops,
-    IOptions<RaftReplicationOptions> options) : IAsyncDisposable
+    IdentityKeeper keeper, RivalWatch rivals, RemovalWatch removal, SiteKeeper sites, Newcomer newcomer, SetAsideWatch setAside,
+    LifecycleLoops loops, IOptions<RaftReplicationOptions> options) : IAsyncDisposable
 {
     private readonly CancellationTokenSource _stopping = new();
     private Task _running = Task.CompletedTask;
@@ -31,6 +31,7 @@ internal sealed class IdentityGuards(
         services.AddSingleton<SiloRemoval>().AddSingleton<ShardDrain>().AddSingleton<Departure>();
         services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(provider => provider.GetRequiredService<Departure>());
         services.AddSingleton<RemovalWatch>();
+        services.AddSingleton<SiloLifetime>().AddSingleton<DisposableSilo>().AddSingleton<SetAsideWatch>();
         SeparateGroups.AddTo(services);
     }
 
@@ -38,6 +39,7 @@ internal sealed class IdentityGuards(
         loops.Run("incarnations", keeper.RunAsync, _stopping.Token),
         loops.Run("zone of this silo", sites.RunAsync, _stopping.Token),
         loops.Run("repairs after the join", newcomer.RunAsync, _stopping.Token),
+        loops.Run("files that were set aside", setAside.RunAsync, _stopping.Token),
         loops.Run("removal of this silo", removal.RunAsync, _stopping.Token),
         options.Value.Discovery.Count > 0 ? loops.Run("search for other clusters", rivals.RunAsync, _stopping.Token) : Task.CompletedTask);
 

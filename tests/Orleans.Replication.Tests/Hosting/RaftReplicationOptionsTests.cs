@@ -222,6 +222,27 @@ public sealed class RaftReplicationOptionsTests
     }
 
     [Fact]
+    public void The_options_for_discarded_disks_are_refused_where_they_cannot_work()
+    {
+        Refused("DisposableDataDirectory is set, but no new silo could find", options => options.DisposableDataDirectory = true);
+        Refused("DisposableDataDirectory is set together with Shards", options => Disposable(options).Shards["orders"] = new() { Count = 2 });
+        Refused("DisposableDataDirectory is set together with Standby", options => Disposable(options).Standby = true);
+        Refused("RequireExistingCluster is set together with RestoreFrom", options =>
+        {
+            options.RequireExistingCluster = true;
+            options.RestoreFrom = "shop.backup";
+        });
+
+        static RaftReplicationOptions Disposable(RaftReplicationOptions options)
+        {
+            options.Discovery = ["localhost:4001"];
+            options.ClusterSecret = "the-secret-of-all-silos";
+            options.DisposableDataDirectory = true;
+            return options;
+        }
+    }
+
+    [Fact]
     public void An_empty_data_folder_and_negative_times_are_refused()
     {
         Refused("RaftReplicationOptions.DataDirectory is empty.", options => options.DataDirectory = " ");

@@ -12,7 +12,7 @@ internal static class MonitorView
     private static readonly string[] PlainChecks =
     [
         "reach", "disk", "writable", "lease", "identity", "shards", "zones", "standby", "catalog", "backups", "threads",
-        "clocks", "settings", "folder",
+        "clocks", "settings", "folder", "set-aside",
     ];
 
     public static void Reduce(AdminResponse response)

@@ -85,6 +85,8 @@ internal sealed partial class MoveCommands(
             .FirstOrDefault(place => place.Count == 0 && host.Find(place.Name) is null).Name is { } absent)
             throw MovePlan.Refuse(
                 $"This silo has no group '{absent}'. Add it to the {nameof(RaftReplicationOptions.Groups)} of all silos.");
+        if (plan.Set is not null)
+            await RequireLastingDisksAsync(cancellationToken).ConfigureAwait(false);
         var map = ShardMaps.Find(Cluster, move.To)?.Map;
         if (map is not null && move.ToCount > 0 && map.Shards.Length != move.ToCount)
             throw MovePlan.Refuse($"The cluster once had a set '{move.To}' with {map.Shards.Length} shards. Choose another name.");
@@ -96,6 +98,19 @@ internal sealed partial class MoveCommands(
             if (await layout.IsInAsync(routes.ClientOf(target), cancellationToken).ConfigureAwait(false))
                 throw MovePlan.Refuse($"'{target}' has records that those of '{layout.Name}' would replace. Choose another place.");
         }
+    }
+
+    /// <summary>A disposable member that is down does not count: it cannot start in a cluster with shards.</summary>
+    private async Task RequireLastingDisksAsync(CancellationToken cancellationToken)
+    {
+        var disposable = await Cluster.FindDisposableAsync(cancellationToken).ConfigureAwait(false);
+        if (options.Value.DisposableDataDirectory)
+            disposable.Add(host.PeerId);
+        if (disposable.Count == 0)
+            return;
+        throw MovePlan.Refuse(
+            $"{nameof(RaftReplicationOptions.DisposableDataDirectory)} is set on {string.Join(", ", disposable.Order(StringComparer.Ordinal))}. "
+            + "Shards do not move at a stop, so their replicas would be lost. First give all silos disks that outlast them.");
     }
 
     private MoveStatus Describe(CatalogEntry entry)

@@ -1,5 +1,6 @@
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Cluster.Identity;
+using Orleans.Replication.Cluster.Joining;
 using Orleans.Replication.Cluster.Sites;
 using Orleans.Replication.Data;
 using Orleans.Replication.Jobs;
@@ -135,6 +136,13 @@ internal static class Alarms
             Check = Of<GroupIdentities>(identities => Loops.Join(identities.Alarms)),
             Rules = [new("ForeignData", Critical, "1m", "orleans_replication_identity_alarms > 0",
                 "{{ $labels.instance }} has a folder that the cluster does not use, or has met a cluster with the same name.")],
+        },
+        new("set-aside", Warns, "A silo keeps files from before its removal", "repair/set-aside.md")
+        {
+            When = "a silo with `DisposableDataDirectory` has set its former files aside, and has not caught up beyond them",
+            Remedy = "Do not delete this silo or its disk: the files may be the last copy. If the cluster serves all data, delete "
+                + "the named folder. Otherwise, recover from it.",
+            Check = Of<SetAsideWatch>(watch => watch.Problem),
         },
         new("shards", Fails, "Shards have no leader", "repair/alarms.md#shards-are-not-available")
         {

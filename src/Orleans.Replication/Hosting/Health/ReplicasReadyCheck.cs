@@ -4,6 +4,7 @@ using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Cluster.Administration;
 using Orleans.Replication.Cluster.Joining;
+using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Model;
 using Orleans.Replication.Network.Transport;
@@ -21,7 +22,7 @@ namespace Orleans.Replication.Hosting.Health;
 /// </summary>
 internal sealed class ReplicasReadyCheck(
     ReplicationManager manager, IOptions<RaftReplicationOptions> options, KnownSets sets, KnownSilos? silos = null,
-    JoinClient? joining = null, Newcomer? newcomer = null) : IHealthCheck
+    JoinClient? joining = null, Newcomer? newcomer = null, ILocalReplicas? replicas = null) : IHealthCheck
 {
     /// <summary>Maximum number of committed entries that are not applied yet. Under load, a few always are.</summary>
     private const long MaxApplyLag = 1_000;
@@ -69,7 +70,7 @@ internal sealed class ReplicasReadyCheck(
         if (group.Leader is null || group.Role is RaftRole.Candidate)
         {
             return $"Group '{group.Name}' has no leader that this silo knows. A majority of its voters must run and reach each other: "
-                + $"{string.Join(", ", group.Members.Where(member => member.Role == RaftMemberRole.Voter))}.";
+                + $"{DescribeVoters(group)}.";
         }
 
         if (FindLostVoter(group) is { } lost)
@@ -86,6 +87,9 @@ internal sealed class ReplicasReadyCheck(
         var lag = group.CommitIndex - group.AppliedIndex;
         return lag <= MaxApplyLag ? null : string.Create(CultureInfo.InvariantCulture, $"Group '{group.Name}' has {lag} committed entries to apply on this silo.");
     }
+
+    private string DescribeVoters(RaftGroupStatus group) => replicas?.Find(group.Name)?.NeededVoters
+        ?? string.Join(", ", group.Members.Where(member => member.Role == RaftMemberRole.Voter));
 
     /// <summary>
     /// True if the lost voter was removed before this silo has taken its place. That leaves an even number. With an odd one,
