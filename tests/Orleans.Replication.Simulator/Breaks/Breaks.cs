@@ -47,6 +47,7 @@ internal sealed record Break(string Name, Type Type, string Method, string Repla
                 ?? AccessTools.DeclaredMethod(typeof(PointBreaks), Replacement)
                 ?? AccessTools.DeclaredMethod(typeof(BatchBreaks), Replacement)
                 ?? AccessTools.DeclaredMethod(typeof(ContractBreaks), Replacement)
+                ?? AccessTools.DeclaredMethod(typeof(RolloutBreaks), Replacement)
                 ?? AccessTools.DeclaredMethod(typeof(StateRuleBreaks), Replacement)));
     }
 }
@@ -77,6 +78,7 @@ internal static class Breaks
         .. BatchBreaks.All,
         .. ActivationBreaks.All,
         .. ContractBreaks.All,
+        .. RolloutBreaks.All,
         new("an unknown outcome is a refusal", typeof(PendingCommand), nameof(PendingCommand.InDoubt), nameof(Zero)),
         new("watches get no signal", typeof(RecordWatches), nameof(RecordWatches.Signal), nameof(Nothing)),
         new("the version rises without all", typeof(VersionKeeper), "FindObstacles", nameof(NoReports)),

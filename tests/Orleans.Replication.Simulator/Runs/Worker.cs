@@ -84,6 +84,7 @@ internal static class Worker
         DotNextHooks.Install();
         AwaitHooks.Install();
         Leaders.Install();
+        VoteMoves.Install();
         PinnedStates.Install();
         RuntimeHooks.Install();
         var (hasOrleans, seedFolder) = (false, Path.Combine(folder, "seed"));
@@ -110,6 +111,7 @@ internal static class Worker
         var (name, main) = found;
         Directory.CreateDirectory(folder);
         PinnedStates.Reset();
+        VoteMoves.Current = null;
 
         // The numbers of channels decide the order in which a connection closes them.
         AccessTools.Field(typeof(PeerChannel), "_lastNumber").SetValue(null, DateTime.UnixEpoch.Ticks);

@@ -50,6 +50,36 @@ internal static class LeavingVoters
         }
     }
 
+    /// <summary>Only the learner gets the entry, and the next leader drops it.</summary>
+    [Scenario]
+    public static async Task A_learner_reports_its_own_removal_only_after_the_commit(Simulation sim)
+    {
+        var cluster = await Cluster.StartAsync(sim, new() { Voters = 5 });
+        var (leader, learner) = (cluster.Leader, cluster.Followers[0]);
+        await leader.CallAsync(group => group.DemoteAsync(learner.Id));
+        await sim.Delay(Seconds(1));
+        var voters = cluster.Followers.Skip(1).ToList();
+
+        // While DotNext's lock is taken, the leader keeps its link to the learner.
+        var engine = (DotNextEngine)leader.Read(group => group.Started!.Engine);
+        leader.CallAsync(_ => engine.Context.Cluster.LockedAsync(StayAsync, CancellationToken.None)).Ignore();
+        foreach (var voter in voters)
+            sim.Network[leader.Machine, voter.Machine].Fault = LinkFault.Cut;
+        var removal = learner.CallAsync(group => group.RemoveAsync(learner.Id));
+        sim.Require(await sim.UntilAsync(Ms(600), () => learner.Status.Role == RaftRole.Removed, Ms(1)), "The learner lacks the entry.");
+        leader.Machine.Kill();
+        await removal;
+
+        await cluster.RequireWriteAsync(voters, Seconds(60));
+        sim.Require(!cluster.Leader.Read(group => group.IsMember(learner.Id)), "The removal has returned, but the learner is a member.");
+
+        async Task<bool> StayAsync()
+        {
+            await Task.Delay(Ms(100), engine.Context.Setup.Time);
+            return true;
+        }
+    }
+
     [Scenario]
     public static async Task A_demoted_voter_reports_its_role_when_the_change_returns(Simulation sim)
     {

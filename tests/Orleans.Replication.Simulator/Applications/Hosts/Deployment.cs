@@ -5,16 +5,18 @@ namespace Orleans.Replication.Simulator.Applications;
 /// <summary>The machines of the application, and the ways in which an orchestrator restarts them.</summary>
 internal sealed class Deployment
 {
+    private readonly List<Node> _silos;
+    private readonly List<Node> _nodes;
+
     public Deployment(Simulation sim, Settings settings)
     {
         (Sim, Settings) = (sim, settings);
-        Silos = [.. Enumerable.Range(0, settings.Silos).Select(i => new Node(this, $"{(char)('A' + i)}", Role.Silo))];
-        List<Node> nodes = [.. Silos];
+        _silos = [.. Enumerable.Range(0, settings.Silos).Select(i => new Node(this, $"{(char)('A' + i)}", Role.Silo))];
+        _nodes = [.. _silos];
         if (settings.HasWorker)
-            nodes.Add(new(this, "W", Role.Worker));
+            _nodes.Add(new(this, "W", Role.Worker));
         if (settings.HasClient)
-            nodes.Add(new(this, "K", Role.Client));
-        Nodes = nodes;
+            _nodes.Add(new(this, "K", Role.Client));
         OrleansHooks.HidesStacks = () => sim.Scheduler.Running.Machine is not null;
     }
 
@@ -26,12 +28,27 @@ internal sealed class Deployment
     /// <summary>How often all disks were emptied, or replaced by older ones.</summary>
     public int Clusters { get; set; }
 
-    public IReadOnlyList<Node> Nodes { get; }
+    public IReadOnlyList<Node> Nodes => _nodes;
 
     /// <summary>The silos with replicas.</summary>
-    public IReadOnlyList<Node> Silos { get; }
+    public IReadOnlyList<Node> Silos => _silos;
 
     public IEnumerable<string> Seeds => Silos.Select(silo => $"{silo.Address}:{SiloCluster.Port}");
+
+    /// <summary>Adds a machine to the name of all silos. Does not start it.</summary>
+    public Node AddSilo(string id)
+    {
+        _silos.Add(new(this, id, Role.Silo));
+        _nodes.Add(_silos[^1]);
+        return _silos[^1];
+    }
+
+    /// <summary>Takes a machine out of the name of all silos.</summary>
+    public void Remove(Node node)
+    {
+        _silos.Remove(node);
+        _nodes.Remove(node);
+    }
 
     /// <summary>Runs code on one of the nodes that serve, as a load balancer would choose it.</summary>
     /// <param name="through">Replaces that choice.</param>

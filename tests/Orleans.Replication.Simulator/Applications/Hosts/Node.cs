@@ -31,6 +31,15 @@ internal sealed class Node(Deployment deployment, string id, Role role)
 
     public Role Role => role;
 
+    /// <summary>Replaces the settings of the deployment.</summary>
+    public Settings? OwnSettings { get; set; }
+
+    /// <summary>True if the node may fail any number of starts.</summary>
+    public bool MayFailToStart { get; set; }
+
+    /// <summary>False for a program that keeps running after <see cref="IHostApplicationLifetime.StopApplication"/>.</summary>
+    public bool EndsWithApplication { get; set; } = true;
+
     /// <summary>Only one silo has <see cref="RareGrain"/>.</summary>
     public bool HasAllClasses => deployment.Nodes[0] == this;
 
@@ -80,7 +89,7 @@ internal sealed class Node(Deployment deployment, string id, Role role)
 
     public async Task StartAsync()
     {
-        var (running, settings) = (_last = new(Machine.Boot()), deployment.Settings);
+        var (running, settings) = (_last = new(Machine.Boot()), OwnSettings ?? deployment.Settings);
         if (role != Role.Silo)
             PeerId = DrawPeerId();
         Sim.Count("starts");
@@ -97,7 +106,7 @@ internal sealed class Node(Deployment deployment, string id, Role role)
         }
         catch (Exception e)
         {
-            if (e is not ProcessKilledException && ++_failedStarts > MaxFailedStarts)
+            if (e is not ProcessKilledException && ++_failedStarts > MaxFailedStarts && !MayFailToStart)
                 Sim.Fail(ApplicationRules.Answers, $"{this} does not start: {e}");
             Exit(running, $"Its start has failed: {e}");
         }
@@ -149,6 +158,20 @@ internal sealed class Node(Deployment deployment, string id, Role role)
         Machine.Wipe();
         if (!keepsKey)
             PeerId = DrawPeerId();
+    }
+
+    /// <summary>Kills the process, and cancels a pending restart.</summary>
+    public void Retire()
+    {
+        Machine.Kill();
+        _last = null;
+    }
+
+    /// <summary>For a process that moves its key and its log aside.</summary>
+    public void ChangeIdentity()
+    {
+        Machine.Disk.Log.Forget();
+        PeerId = DrawPeerId();
     }
 
     private ServiceProvider Build(Running running, Settings settings)

@@ -24,7 +24,11 @@ internal sealed class Surroundings(Node node, SimProcess process, Action<string>
     public void AddTo(IServiceCollection services)
     {
         var lifetime = new ApplicationLifetime(NullLogger<ApplicationLifetime>.Instance);
-        lifetime.ApplicationStopping.Register(() => exit("It has stopped its application."));
+        lifetime.ApplicationStopping.Register(() =>
+        {
+            if (node.EndsWithApplication)
+                exit("It has stopped its application.");
+        });
 
         // The real versions have the commit, which must not change the messages of a seed.
         services.AddSingleton<IConfiguration>(new ConfigurationBuilder().Build())
