@@ -192,6 +192,8 @@ public sealed class InProcessTestClusterTests : ClusterContract
                 options.DataDirectory = "production";
                 options.Discovery = ["localhost:1"];
                 options.ClusterSecret = "the secret of the production";
+                options.DisposableDataDirectory = true;
+                options.RequireExistingCluster = true;
                 options.Shards["orders"] = new() { Count = 2 };
             }));
         await using var cluster = new AnyCluster(builder.Build());

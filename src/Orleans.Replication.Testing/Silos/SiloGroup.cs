@@ -96,6 +96,8 @@ internal sealed class SiloGroup(Func<int> initialSilos)
         options.DataDirectory = member.Folder;
         options.ListenAddresses = [member.ListenAddress];
         options.Discovery = [];
+        options.DisposableDataDirectory = false;
+        options.RequireExistingCluster = false;
         options.IsInTestCluster = true;
         options.Peers = founds ? [.. Members.Take(_founders).Select(founder => founder.Address)] : [];
         options.JoinAddresses = founds ? [] : [.. others.Select(voter => voter.Address)];
