@@ -11,7 +11,7 @@ internal sealed class ContractFile(string path, bool mayWrite)
 
     private const string Header = """
         # What this application stores. StateContracts.Verify writes this file: review its changes, and check it in.
-        # Keep the retired lines. Stored records may still have those members.
+        # Keep the retired lines, and those with "#+". Stored records may still have those members.
         """;
 
     /// <returns>The notes.</returns>
@@ -31,7 +31,15 @@ internal sealed class ContractFile(string path, bool mayWrite)
         var notes = Compare(former, declared, permits, retired);
         var lines = ContractText.Write(retired.AddTo(build));
         var formerLines = ContractText.Write(former);
-        if (lines == formerLines)
+
+        // The remarks need not be current on a build server. So an upgrade of this package fails no build.
+        if (!mayWrite)
+        {
+            lines = ContractText.WithoutRemarks(lines);
+            formerLines = ContractText.WithoutRemarks(formerLines);
+        }
+
+        if (lines == formerLines && (former.HasMarks || !mayWrite))
             return notes;
         if (!mayWrite)
         {
@@ -65,10 +73,24 @@ internal sealed class ContractFile(string path, bool mayWrite)
         }
     }
 
-    /// <summary>A new state with the type of a vanished one is probably that state under a new name.</summary>
-    private static ContractFindings CompareWithVanished(StateContract now, List<StateContract> vanished)
+    /// <summary>True if a type is the former one, maybe with classes that were renamed in a way that keeps their records.</summary>
+    private static bool IsSuccessor(ContractSet formerSet, StateContract former, DeclaredContract own)
     {
-        if (vanished.Find(one => one.Type.Text == now.Type.Text) is not { } renamed)
+        var before = former.Type.Parts.ToList();
+        var now = own.State.Type.Parts.ToList();
+        return former.Type.Text == own.State.Type.Text
+            || (before.Count == now.Count && before.Count > 0 && before.Zip(now).All(pair => IsSame(pair.First, pair.Second)));
+
+        bool IsSame(StoredType stored, StoredType read) =>
+            formerSet.Find(former.Format, stored) is { } formerClass && own.Build.Find(own.State.Format, read) is { } successor
+                ? successor.IsKnownAs(formerClass.Name)
+                : stored.Name == read.Name && stored.Arguments.Length == read.Arguments.Length;
+    }
+
+    /// <summary>A new state with the class of a vanished one is probably that state under a new name.</summary>
+    private static ContractFindings CompareWithVanished(DeclaredContract own, ContractSet former, List<StateContract> vanished)
+    {
+        if (vanished.Find(one => IsSuccessor(former, one, own)) is not { } renamed)
             return new([], []);
         vanished.Remove(renamed);
         return new(
@@ -86,7 +108,7 @@ internal sealed class ContractFile(string path, bool mayWrite)
         {
             var found = former.States.TryGetValue(own.Address, out var state)
                 ? ContractComparison.Compare(former, state, own.Build, own.State, retired)
-                : CompareWithVanished(own.State, vanished);
+                : CompareWithVanished(own, former, vanished);
             notes.AddRange(found.Notes.Select(note => $"In {own.Address}: {note}"));
             if (found.Breaks.Count == 0 || permits.Contains(own.Permit))
                 continue;
@@ -96,6 +118,7 @@ internal sealed class ContractFile(string path, bool mayWrite)
         }
 
         notes.AddRange(vanished.Select(state => $"This build no longer declares {state.Address}. Its records stay unused."));
+        notes.AddRange(ContractRules.FindUnchecked(declared));
         if (breaks.Count == 0)
             return notes.ConvertAll(UserText.Printable);
         var unused = permits.Where(permit => permit.StartsWith("contract", StringComparison.Ordinal))

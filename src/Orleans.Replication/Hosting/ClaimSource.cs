@@ -68,6 +68,8 @@ internal sealed class ClaimSource(IServiceProvider services) : SiloProperties, I
         services.AddSingleton<CatalogCheck>();
         services.AddSingleton<ICatalogCheck>(provider => provider.GetRequiredService<CatalogCheck>());
         services.TryAddSingleton<IDeclaredContracts, DeclaredContracts>();
+        services.AddSingleton<ContractNoting>();
+        services.AddSingleton<FormerSilos>();
         services.AddSingleton<ContractCheck>();
         services.AddSingleton<IBuildGate>(provider => provider.GetRequiredService<ContractCheck>());
         services.AddSingleton<CatalogWatch>();

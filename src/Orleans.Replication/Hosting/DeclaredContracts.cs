@@ -137,7 +137,7 @@ internal sealed partial class DeclaredContracts(IServiceProvider services, ILogg
             if (!isDue)
                 return null;
             if ((values is null ? Binary() : ReaderOf(values, state.Place)) is not { } reader)
-                return Opaque(state, state.Stored);
+                return Opaque(state, state.Stored) with { OtherSerializer = values!.SerializerType };
             var type = events is []
                 ? reader.Read(state.Stored, cancellationToken)
                 : reader.ReadEvents(state.View!, events, cancellationToken);

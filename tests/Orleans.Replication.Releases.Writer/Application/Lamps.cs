@@ -122,8 +122,7 @@ internal static class Lamps
             return Task.WhenAll(lamp.WriteStateAsync(), timer.WriteStateAsync(), meter.WriteStateAsync());
         }
 
-        public Task<string> Describe() => Task.FromResult(
-            $"{lamp.State.Name} {lamp.State.Watts} W, {timer.State.Seconds} s, {meter.State.CreditCents} ct");
+        public Task<string> Describe() => Task.FromResult($"{lamp.State.Name} {lamp.State.Watts} W, {meter.State.CreditCents} ct");
     }
 }
 

@@ -47,8 +47,19 @@ public sealed class Builds : IDisposable
         return Edit(Edit(set, "Before", "After"), "Later", "After");
     }
 
-    internal static ContractSet Edit(ContractSet set, string text, string replacement) =>
-        ContractText.Parse(ContractText.Write(set).Replace(text, replacement, StringComparison.Ordinal));
+    internal static ContractSet Edit(ContractSet set, string text, string replacement)
+    {
+        var edited = ContractText.Parse(ContractText.Write(set).Replace(text, replacement, StringComparison.Ordinal));
+
+        // The text does not have the members that are only declared.
+        foreach (var type in set.Types)
+        {
+            var name = StoredType.Parse(type.Type.Text.Replace(text, replacement, StringComparison.Ordinal));
+            edited.Find(type.Format, name)?.DeclaredNames.UnionWith(type.DeclaredNames);
+        }
+
+        return edited;
+    }
 
     /// <summary>Returns the findings of the last build. The earlier builds have passed their retired members on.</summary>
     internal static ContractFindings Compare(params ContractSet[] builds)

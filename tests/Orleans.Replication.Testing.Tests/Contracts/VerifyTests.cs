@@ -3,6 +3,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Orleans.Configuration;
 using Orleans.EventSourcing;
 using Orleans.Replication.Testing.Contracts;
+using Orleans.Storage;
 using Orleans.Transactions.Abstractions;
 
 namespace Orleans.Replication.Testing.Tests.Contracts;
@@ -86,6 +87,55 @@ public sealed class VerifyTests : IDisposable
 
         Assert.Contains("  retired member Colour Guid\n", Text, StringComparison.Ordinal);
         Verify(isCi: true);
+    }
+
+    [Fact]
+    public void A_file_without_remarks_passes_in_ci_and_gets_them_elsewhere()
+    {
+        Verify();
+        var current = Text;
+        File.WriteAllText(FilePath, current.Replace("#+ with-marks\n", "", StringComparison.Ordinal));
+
+        Verify(isCi: true);
+        Assert.NotEqual(current, Text);
+        Verify();
+
+        Assert.Equal(current, Text);
+    }
+
+    [Fact]
+    public void A_remark_of_a_later_release_is_skipped()
+    {
+        var former = PretendFormer("  member At DateTime\n", "  member At DateTime\n  #+ colour blue\n#+ shape round\n");
+
+        Verify(isCi: true);
+
+        Assert.Equal(former, Text);
+    }
+
+    [Fact]
+    public void A_grain_and_its_class_that_both_get_new_names_are_found_by_the_former_name()
+    {
+        PretendFormer("state contract-device/balance ", "state former-device/balance ");
+        File.WriteAllText(FilePath, Text.Replace($"{Prefix}Balance", "Shop.Account", StringComparison.Ordinal));
+
+        var error = Assert.Throws<ReplicationConfigurationException>(() => StateContracts.Verify(
+            silo => Configure(silo.AddRaftFormerTypeName("Shop.Account", typeof(Balance))), new ContractFile(FilePath, mayWrite: true)));
+
+        Assert.Contains("[GrainType(\"former-device\")]", error.Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void A_serializer_that_cannot_be_described_gets_a_note()
+    {
+        var notes = StateContracts.Verify(
+            silo => Configure(silo.ConfigureServices(UseOwnSerializer)),
+            new ContractFile(FilePath, mayWrite: true));
+
+        Assert.Contains("'storage/Default' has the serializer OwnSerializer", Assert.Single(notes), StringComparison.Ordinal);
+
+        static void UseOwnSerializer(IServiceCollection services) =>
+            services.Configure<RaftGrainStorageOptions>("Default", options => options.GrainStorageSerializer = new OwnSerializer());
     }
 
     [Fact]
@@ -186,6 +236,13 @@ public sealed class VerifyTests : IDisposable
         .AddRaftLogConsistencyProviderAsDefault()
         .AddRaftTransactionalStateStorageAsDefault()
         .Services.PostConfigure<GrainTypeOptions>(types => types.Classes.IntersectWith([typeof(DeviceGrain)]));
+
+    private sealed class OwnSerializer : IGrainStorageSerializer
+    {
+        public BinaryData Serialize<T>(T? input) => BinaryData.FromObjectAsJson(input);
+
+        public T Deserialize<T>(BinaryData input) => input.ToObjectFromJson<T>()!;
+    }
 
     [GenerateSerializer]
     internal sealed record Started(DateTime At);

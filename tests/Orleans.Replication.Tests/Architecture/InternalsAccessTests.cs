@@ -28,7 +28,7 @@ public sealed partial class InternalsAccessTests
         from use in FindUses(File.ReadAllText(file))
         select $"{Path.GetFileName(path)}: {use}",
         // The types of the application.
-        "ClassFields.cs: StoredMembers.Own", "JsonExtensions.cs: StoredMembers.Own",
+        "ClassFields.cs: StoredMembers.Own", "JsonExtensions.cs: StoredMembers.Own", "MemberNames.cs: StoredMembers.Own",
         "StoredMembers.cs: NonPublic", "StoredMembers.cs: GetMember", "StoredMembers.cs: GetProperty",
         "ObjectJson.cs: StoredMembers.Own", "ObjectJson.cs: GetField", "ObjectJson.cs: GetProperty",
         "StateMethod.cs: NonPublic", "Immutability.cs: StoredMembers.Own",

@@ -5,25 +5,24 @@ using Orleans.Replication.Serialization.Contracts;
 
 namespace Orleans.Replication.Cluster.Catalog;
 
-/// <summary>Asks the groups whether a declared state has any record. A doubt counts as a record.</summary>
+/// <summary>Asks the groups whether a declared state has any record.</summary>
 internal sealed class RecordSearch(DataRoutes routes, [SiloClock] TimeProvider time)
 {
     /// <summary>The time for all states together.</summary>
     private static readonly TimeSpan Limit = TimeSpan.FromSeconds(5);
 
-    /// <summary>Returns the states that certainly have no record.</summary>
-    public async Task<HashSet<StateAddress>> FindEmptyAsync(
+    /// <summary>Returns for each state whether it may have a record. Leaves out a state whose groups have not answered.</summary>
+    public async Task<Dictionary<StateAddress, bool>> SearchAsync(
         IReadOnlyList<DeclaredContract> states, CancellationToken cancellationToken)
     {
-        HashSet<StateAddress> empty = [];
+        Dictionary<StateAddress, bool> found = [];
         using var deadline = new CancellationTokenSource(Limit, time);
         using var either = CancellationTokenSource.CreateLinkedTokenSource(deadline.Token, cancellationToken);
         foreach (var state in states)
         {
             try
             {
-                if (await IsEmptyAsync(state, either.Token).ConfigureAwait(false))
-                    empty.Add(state.Address);
+                found[state.Address] = !await IsEmptyAsync(state, either.Token).ConfigureAwait(false);
             }
             catch (Exception error) when (error is ReplicationException or ArgumentException or OperationCanceledException)
             {
@@ -32,7 +31,7 @@ internal sealed class RecordSearch(DataRoutes routes, [SiloClock] TimeProvider t
             }
         }
 
-        return empty;
+        return found;
     }
 
     private async Task<bool> IsEmptyAsync(DeclaredContract state, CancellationToken cancellationToken)

@@ -12,12 +12,21 @@ internal static class ShardMaps
 
     /// <summary>Creates the sets that do not exist yet, and checks the number of shards of the others. Only a new set needs the leader of the group.</summary>
     /// <exception cref="ReplicationConfigurationException">A set has another number of shards than the options, or its restore was interrupted.</exception>
-    public static async Task OpenAsync(RaftGroup group, KnownSets sets, RaftReplicationOptions options, CancellationToken cancellationToken)
+    /// <param name="beforeCreation">Runs before the first new set, after the existing sets were checked. It may refuse the start.</param>
+    public static async Task OpenAsync(
+        RaftGroup group, KnownSets sets, RaftReplicationOptions options, Func<Task> beforeCreation, CancellationToken cancellationToken)
     {
-        foreach (var (name, set) in sets.All)
+        var mayCreate = false;
+        foreach (var (name, set) in sets.All.OrderBy(set => Find(group, set.Key) is null))
         {
             // The first check prevents a new map with a wrong number of shards. The second one is for a map that this silo has only just received.
             CheckRestore(options, name, set, Find(group, name)?.Map);
+            if (!mayCreate && Find(group, name) is null)
+            {
+                await beforeCreation().ConfigureAwait(false);
+                mayCreate = true;
+            }
+
             ShardMap? map;
             while ((map = Find(group, name)?.Map) is null)
                 await TryCreateAsync(group, name, set, cancellationToken).ConfigureAwait(false);

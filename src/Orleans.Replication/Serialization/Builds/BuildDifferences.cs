@@ -179,11 +179,11 @@ internal sealed class BuildDifferences
         {
             // A base class can have a member with the same name. And "Price" may have become "OldPrice", beside a new one.
             var taken = Array.Find(theirs.Members, other => other.Place == place).Name;
+            var keepsIds = place.Section == member.Place.Section && own.ExplicitIds.Contains(place);
             if (name != member.Name || shape.Kind != _caller[member.Type].Kind || taken == name
-                || (taken ?? successor) == $"Old{name}")
+                || MemberNames.IsFormerName(taken ?? successor, name, keepsIds))
                 continue;
-            isMisread = (taken ?? successor) is not null || !own.ExplicitIds.Contains(place)
-                || place.Section != member.Place.Section;
+            isMisread = (taken ?? successor) is not null || !keepsIds;
             return true;
         }
 

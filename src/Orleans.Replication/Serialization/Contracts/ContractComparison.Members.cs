@@ -59,7 +59,7 @@ internal sealed partial class ContractComparison
         }
 
         foreach (var removed in former.Members.Where(member => !places.ContainsKey(member.Place)))
-            _retired.Add(now, removed, _formerSet, _former.Format);
+            Retire(removed, now);
         var storedPlaces = former.LiveMembers.Select(member => member.Place).ToHashSet();
         var added = now.Members.FindAll(member => !storedPlaces.Contains(member.Place));
         if ((!keepsPlaces || added.Count > 0) && MovedMembers.Find(ShapeOf(former, FindFormer), ShapeOf(now, Find)) is { } moved)
@@ -72,9 +72,14 @@ internal sealed partial class ContractComparison
         {
             if (places.TryGetValue(stored.Place, out var member))
                 CompareInPlace(stored, member, path.To(member.Name));
-            else if (!stored.IsRetired && added.Exists(other => HaveOneName(other, stored)))
+            else if (stored is { IsRetired: false, IsObsolete: false } && added.Exists(other => HaveOneName(other, stored)))
                 Break(path.To(stored.Name), $"has another [Id], and loses its stored value. Give it [Id({stored.Place.Id})] again.");
+            else
+                Vanish(stored, now, path);
         }
+
+        foreach (var member in added)
+            Gain(member, former.Members.Find(stored => stored.Place == member.Place), now, path);
 
         foreach (var member in now.Marks.Contains(ContractMarks.NoInitializers) ? added : [])
         {
@@ -99,33 +104,30 @@ internal sealed partial class ContractComparison
 
     private void CompareByName(TypeContract former, TypeContract now, MemberPath path)
     {
-        var removed = former.Members.FindAll(member => !member.Type.IsComputed && FindByName(now.Members, member.Name) is null);
-        foreach (var member in removed)
-            _retired.Add(now, member, _formerSet, _former.Format);
+        foreach (var member in former.Members.Where(member => !member.Type.IsComputed && FindByName(now.Members, member.Name) is null))
+        {
+            Retire(member, now);
+            Vanish(member, now, path);
+        }
+
         foreach (var member in now.Members)
         {
             var stored = FindByName(former.Members, member.Name);
             var inner = path.To(member.Name);
-            if (stored is { IsRetired: true } && member.Type.IsComputed)
+
+            // A member that only computes its value has vanished too.
+            if (stored is { IsRetired: true } or { IsObsolete: true } && member.Type.IsComputed)
                 continue;
             if (member.IsRequired && stored is not { IsRequired: true, IsRetired: false })
                 Break(inner, "is required, so a record without it cannot be read. Make it optional.");
+            if (!member.Type.IsComputed && stored is null or { IsRetired: true } or { Type.IsComputed: true })
+                Gain(member, stored is { IsRetired: true } ? stored : null, now, path);
             if (stored is not null)
-            {
                 Compare(stored.Type, member.Type, inner, isNamed: false);
-            }
-            else if (removed.Find(other => !other.IsRetired && IsAlike(other.Type, member.Type)) is { } renamed)
-            {
-                removed.Remove(renamed);
-                Break(inner, $"looks like '{renamed.Name}' with a new name, and would not get its stored value. If it is, give it "
-                    + $"[JsonProperty(\"{renamed.Name}\")].");
-            }
         }
-
-        static bool IsAlike(StoredType stored, StoredType now) => stored.WithoutNull.Text == now.WithoutNull.Text
-            || (FrameworkTypes.IsNumber(now.WithoutNull.Text)
-                && FrameworkTypes.ReadsScalar(stored.WithoutNull.Text, now.WithoutNull.Text, isBinary: true));
     }
+
+    private void Retire(MemberContract member, TypeContract now) => _retired.Add(now, member, _formerSet, _former.Format);
 
     private void CompareValues(TypeContract former, bool wasByName, TypeContract now, bool isByName, MemberPath path)
     {
@@ -153,10 +155,16 @@ internal sealed partial class ContractComparison
     {
         var names = now.Values.SelectMany(value => (string[])[value.Name, value.StoredName])
             .ToHashSet(StringComparer.OrdinalIgnoreCase);
-        foreach (var value in former.Values.Where(value => !value.IsRetired && !names.Contains(value.StoredName)).Take(1))
+        var live = former.Values.FindAll(value => !value.IsRetired);
+        var lacking = live.Concat(former.RetiredByName).Where(value => !names.Contains(value.StoredName)).ToList();
+        lacking.ForEach(value => _retired.AddByName(now, value));
+
+        // A retired name may stay absent. But a new name with its number is probably meant to read its records.
+        var newNumbers = now.Values.ExceptBy(live.Select(value => value.Name), value => value.Name).Select(value => value.Number).ToHashSet();
+        if (lacking.Find(value => !value.IsRetired || newNumbers.Contains(value.Number)) is { } lost)
         {
-            Break(path, $"stores {ShortNameOf(former.Type)}.{value.Name} by its name, which no longer exists, so the record "
-                + $"cannot be read. Keep that value, or give its successor [EnumMember(Value = \"{value.StoredName}\")].");
+            Break(path, $"stores {ShortNameOf(former.Type)}.{lost.Name} by its name, which no longer exists, so the record "
+                + $"cannot be read. Keep that value, or give its successor [EnumMember(Value = \"{lost.StoredName}\")].");
         }
     }
 

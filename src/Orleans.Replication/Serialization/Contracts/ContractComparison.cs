@@ -9,6 +9,9 @@ internal sealed record ContractFindings(List<string> Breaks, List<string> Notes)
 {
     private const int MaxNamed = 5;
 
+    /// <summary>The members that this build reads, although a build in between had removed them. Records may lack them.</summary>
+    public List<string> Returned { get; } = [];
+
     /// <summary>Returns the first breaks as one text.</summary>
     public string Summary => string.Join(' ', Breaks.Take(MaxNamed))
         + (Breaks.Count > MaxNamed ? $" There are {Breaks.Count - MaxNamed} more." : "");
@@ -20,6 +23,8 @@ internal sealed record MemberPath(string Step, MemberPath? Parent = null)
     private const int MaxSteps = 12;
 
     public MemberPath To(string member) => new($".{member}", this);
+
+    public MemberPath ToSubclass(string name) => new($"({name})", this);
 
     public MemberPath ToItems() => new("[]", this);
 
@@ -107,6 +112,8 @@ internal sealed partial class ContractComparison
             if (!ReferenceEquals(next.Former, next.Now) || !unchanged.Contains(next.Now))
                 CompareMembers(next.Former, next.Now, next.Path);
         }
+
+        JudgeVanished();
     }
 
     private TypeContract? FindFormer(StoredType type) => _formerSet.Find(_former.Format, type);
@@ -241,16 +248,34 @@ internal sealed partial class ContractComparison
                 Pair(former, named ?? now, path, NamesObjects);
         }
 
+        CompareSubclasses(former, now, candidates, path);
+    }
+
+    /// <param name="candidates">The classes that a member with the type <paramref name="now"/> can hold.</param>
+    private void CompareSubclasses(TypeContract former, TypeContract now, List<TypeContract> candidates, MemberPath path)
+    {
         var byName = candidates.ToLookup(one => one.Type.Text);
-        foreach (var subclass in former.Subclasses.Select(FindFormer).OfType<TypeContract>())
+        var added = candidates.Where(one => one != now).ToHashSet();
+        foreach (var subclass in former.Subclasses.Concat(former.RetiredSubclasses).Select(FindFormer).OfType<TypeContract>())
         {
-            var inner = new MemberPath($"({ShortNameOf(subclass.Type)})", path);
+            var isRetired = former.RetiredSubclasses.Exists(one => one.Text == subclass.Type.Text);
             var successor = byName[subclass.Type.Text].Concat(candidates).FirstOrDefault(one => IsFoundBy(one, subclass.Name));
             if (successor is not null)
-                Pair(subclass, successor, inner, isNamed: true);
+            {
+                Pair(subclass, successor, path.ToSubclass(ShortNameOf(subclass.Type)), isNamed: true);
+                if (!isRetired)
+                    added.Remove(successor);
+            }
             else if (!now.Subclasses.Exists(one => one.IsOpaque && one.Arguments[0].Name == subclass.Type.Name))
-                Break(path, $"can hold a stored {subclass.Type}, which this build lacks. Keep that class. {RenameAdvice(subclass.Name)}");
+            {
+                _retired.Add(now, subclass.Type, _formerSet, _former.Format);
+                if (!isRetired)
+                    Break(path, $"can hold a stored {subclass.Type}, which this build lacks. Keep that class. {RenameAdvice(subclass.Name)}");
+            }
         }
+
+        foreach (var subclass in candidates.Where(added.Contains))
+            GainSubclass(subclass, now, path.ToSubclass(ShortNameOf(subclass.Type)));
     }
 
     private void Pair(TypeContract former, TypeContract now, MemberPath path, bool isNamed)
@@ -290,15 +315,10 @@ internal sealed partial class ContractComparison
             _retired.Add(now, name);
     }
 
-    /// <summary>The rules of Orleans for binary values, and those of <see cref="TypeNames.RenamedTypes"/> for JSON.</summary>
-    private bool IsFoundBy(TypeContract now, ClassName name)
-    {
-        var plain = Uri.UnescapeDataString(name.FullName);
-        if (IsBinary)
-            return now.Aliases.Contains(name.Alias ?? plain) || (name.Alias ?? name.FullName) == now.Type.Name;
-        return name.FullName == now.Type.Name || now.FormerNames.Contains(name.FullName) || now.Aliases.Contains(plain)
-            || (name.Alias is not null && now.Aliases.Contains(name.Alias));
-    }
+    /// <summary>For binary values, these are the rules of Orleans.</summary>
+    private bool IsFoundBy(TypeContract now, ClassName name) => IsBinary
+        ? now.Aliases.Contains(name.Alias ?? Uri.UnescapeDataString(name.FullName)) || (name.Alias ?? name.FullName) == now.Type.Name
+        : now.IsKnownAs(name);
 
     /// <summary>The rule of <see cref="TypeNames.DeclaredTypes"/>: JSON takes the declared class if no other can be meant.</summary>
     private bool IsOnlyChoice(TypeContract former, TypeContract now, ClassName name) =>

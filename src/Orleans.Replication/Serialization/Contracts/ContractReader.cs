@@ -2,7 +2,6 @@ using System.Globalization;
 using System.Reflection;
 using System.Runtime.Serialization;
 using Orleans.Replication.Serialization.Classes;
-using Orleans.Replication.Serialization.Shapes;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Serialization.Contracts;
@@ -137,7 +136,7 @@ internal abstract class ContractReader(string format, ContractSet set, KnownClas
     {
         try
         {
-            var contract = new TypeContract(format, KindOf(type), name);
+            var contract = new TypeContract(format, KindOf(type), name) { DeclaredNames = type.IsEnum ? [] : MemberNames.DeclaredIn(type) };
             contract.Aliases.AddRange(type.GetCustomAttributes<AliasAttribute>(inherit: false).Select(one => one.Alias));
             if (type.IsEnum)
                 AddValues(type, contract);
@@ -219,8 +218,12 @@ internal sealed class BinaryContractReader(ContractSet set, KnownClasses classes
             contract.Members.Add(new("base", TypeOf(parent)));
         foreach (var member in stored.All)
         {
-            var name = MemberNote.Plain(member.Member.Name) is { Length: > 0 } plain ? plain : member.Member.Name;
-            contract.Members.Add(new(name, TypeOf(member.Type), (member.Section, member.Id)) { HasId = member.HasId });
+            var name = MemberNames.Plain(member.Member.Name) is { Length: > 0 } plain ? plain : member.Member.Name;
+            contract.Members.Add(new(name, TypeOf(member.Type), (member.Section, member.Id))
+            {
+                HasId = member.HasId,
+                IsObsolete = MemberNames.IsObsolete(member.Member),
+            });
         }
     }
 }

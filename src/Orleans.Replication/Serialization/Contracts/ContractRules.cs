@@ -12,6 +12,9 @@ internal sealed record DeclaredContract(ContractSet Build, StateContract State, 
 
     public long Hash { get; } = Build.HashOf(State);
 
+    /// <summary>The serializer of its provider, if no contract can describe what that stores; otherwise null.</summary>
+    public Type? OtherSerializer { get; init; }
+
     public string Permit => ContractSet.PermitOf(Address, Hash);
 }
 
@@ -39,8 +42,12 @@ internal interface IDeclaredContracts
 
 /// <summary>How the contract of a build relates to the one that the cluster has noted.</summary>
 /// <param name="Break">A new break that is not accepted; null if there is none.</param>
-/// <param name="Merged">The contract of the build with the retired members; null if it is current already.</param>
-internal sealed record ContractVerdict(DeclaredContract Own, NotedContract? Noted, OpenBreak? Break, ContractSet? Merged);
+/// <param name="Merged">The contract of the build with the retired members; null if it is current already, with its marks.</param>
+internal sealed record ContractVerdict(DeclaredContract Own, NotedContract? Noted, OpenBreak? Break, ContractSet? Merged)
+{
+    /// <summary>For a build that has served: the members that it reads, and that a later build had removed. Otherwise null.</summary>
+    public string? Returned { get; init; }
+}
 
 /// <summary>The rules for the start of a silo, as pure functions (docs/build/changing-classes.md).</summary>
 internal static class ContractRules
@@ -50,23 +57,35 @@ internal static class ContractRules
 
     private const int MaxBreaks = 8;
     private const int MaxBreakLength = 4000;
+    private const int MaxReturned = 5;
 
     /// <summary>A build that has served has no new break: a rollback and a restart must always work.</summary>
     public static bool HasServed(NotedContract? noted, long hash) => noted?.Served.Contains(hash) == true;
 
     public static ContractVerdict Judge(DeclaredContract own, NotedContract? noted, IEnumerable<string> permits)
     {
-        if (noted?.Current == own.Hash)
-            return new(own, noted, Break: null, Merged: null);
         var contract = own.Build.Only(own.State);
+        var isCurrent = noted?.Current == own.Hash;
         if (noted?.Unpack(contract) is not { } former || former.States.GetValueOrDefault(own.Address) is not { } formerState)
-            return new(own, noted, Break: null, contract);
+            return new(own, noted, Break: null, isCurrent ? null : contract);
+        if (isCurrent)
+            return new(own, noted, Break: null, former.WithMarksOf(contract));
         var retired = new Retirements();
         var found = ContractComparison.Compare(former, formerState, contract, own.State, retired);
-        var isOpen = found.Breaks.Count > 0 && !HasServed(noted, own.Hash) && !permits.Contains(own.Permit);
+        var hasServed = HasServed(noted, own.Hash);
+        var isOpen = found.Breaks.Count > 0 && !hasServed && !permits.Contains(own.Permit);
         var text = found.Summary.Length > MaxBreakLength ? $"{found.Summary[..MaxBreakLength]}…" : found.Summary;
-        return new(own, noted, isOpen ? new(own.Hash, own.Permit, text) : null, retired.AddTo(contract));
+        return new(own, noted, isOpen ? new(own.Hash, own.Permit, text) : null, retired.AddTo(contract))
+        {
+            Returned = hasServed && found.Returned.Count > 0 ? string.Join(", ", found.Returned.Distinct().Take(MaxReturned)) : null,
+        };
     }
+
+    /// <summary>Describes each provider whose states no contract can check.</summary>
+    public static IEnumerable<string> FindUnchecked(IEnumerable<DeclaredContract> states) =>
+        from own in states.Where(own => own.OtherSerializer is not null).DistinctBy(own => own.Place)
+        select $"The provider '{own.Place}' has the serializer {own.OtherSerializer!.Name}, which no contract can describe. So an "
+            + "edit that loses its stored values is not found. Contracts cover Orleans' default JSON and its binary serializer.";
 
     /// <summary>For a state without records: nothing can be misread, and no former member needs to be remembered.</summary>
     public static ContractVerdict WithoutRecords(ContractVerdict verdict) => verdict with

@@ -66,6 +66,9 @@ internal sealed record MemberContract(string Name, StoredType Type, (int Section
 
     /// <summary>True if only an earlier build had this member. Records may still have it.</summary>
     public bool IsRetired { get; init; }
+
+    /// <summary>True if it is marked <c>[Obsolete]</c>, so that the next build may drop it. No hash depends on that.</summary>
+    public bool IsObsolete { get; init; }
 }
 
 /// <summary>A value of an enum.</summary>
@@ -91,7 +94,19 @@ internal sealed record TypeContract(string Format, TypeKind Kind, StoredType Typ
     /// <summary>All known subclasses that are not abstract, at any depth.</summary>
     public List<StoredType> Subclasses { get; init; } = [];
 
+    /// <summary>The subclasses that only earlier builds had.</summary>
+    public List<StoredType> RetiredSubclasses { get; init; } = [];
+
     public List<ValueContract> Values { get; init; } = [];
+
+    /// <summary>The values that only earlier builds had, and that JSON has stored by their names.</summary>
+    public List<ValueContract> RetiredByName { get; init; } = [];
+
+    /// <summary>True if only <see cref="RetiredSubclasses"/> lead to this type.</summary>
+    public bool IsOfRetiredSubclass { get; init; }
+
+    /// <summary>See <see cref="Classes.MemberNames.DeclaredIn"/>. The text does not have these names.</summary>
+    public HashSet<string> DeclaredNames { get; init; } = [];
 
     /// <summary>See <see cref="ContractMarks"/>.</summary>
     public SortedSet<string> Marks { get; init; } = new(StringComparer.Ordinal);
@@ -107,8 +122,13 @@ internal sealed record TypeContract(string Format, TypeKind Kind, StoredType Typ
     public IEnumerable<MemberContract> LiveMembers => Members.Where(member => !member.IsRetired);
 
     /// <summary>The types that a value of this one can contain or name.</summary>
-    public IEnumerable<StoredType> Contents =>
-        Members.Select(member => member.Type).Concat(Subclasses).Concat(Type.Arguments).SelectMany(type => type.Parts);
+    public IEnumerable<StoredType> Contents => Members.Select(member => member.Type)
+        .Concat(Subclasses).Concat(RetiredSubclasses).Concat(Type.Arguments).SelectMany(type => type.Parts);
+
+    /// <summary>The rule of <see cref="TypeNames.RenamedTypes"/>: true if a name in a JSON record leads to this class.</summary>
+    public bool IsKnownAs(ClassName name) =>
+        name.FullName == Type.Name || FormerNames.Contains(name.FullName) || Aliases.Contains(Uri.UnescapeDataString(name.FullName))
+        || (name.Alias is not null && Aliases.Contains(name.Alias));
 }
 
 /// <summary>Properties of a type that need no value. The words are stored.</summary>
@@ -138,6 +158,12 @@ internal sealed class ContractSet
 
     public Dictionary<StateAddress, StateContract> States { get; } = [];
 
+    /// <summary>
+    /// True if it was parsed from a text with the marks of its members. Release 0.7.0 wrote none, so any member may have
+    /// been obsolete.
+    /// </summary>
+    public bool HasMarks { get; set; }
+
     public IEnumerable<TypeContract> Types => _types.Values.Select(entry => entry.Contract);
 
     /// <returns>False if the set has that type already.</returns>
@@ -153,6 +179,26 @@ internal sealed class ContractSet
         foreach (var entry in Reach(state.Format, state.Type))
             part._types.Add((state.Format, entry.Contract.Type.Text), entry);
         return part;
+    }
+
+    /// <summary>Returns this set with the marks of a build that has the same hash. A mark alone changes no hash.</summary>
+    /// <returns>Null if it has those marks already.</returns>
+    public ContractSet? WithMarksOf(ContractSet build)
+    {
+        var marked = new ContractSet();
+        var hasChanged = !HasMarks;
+        foreach (var (address, state) in States)
+            marked.States[address] = state;
+        foreach (var type in Types)
+        {
+            var obsolete = (build.Find(type.Format, type.Type) ?? type).Members.FindAll(member => member.IsObsolete);
+            var members = type.Members.ConvertAll(
+                member => member with { IsObsolete = obsolete.Exists(one => one.Name == member.Name && one.Place == member.Place) });
+            hasChanged |= !members.SequenceEqual(type.Members);
+            marked.TryAdd(type with { Members = members });
+        }
+
+        return hasChanged ? marked : null;
     }
 
     /// <summary>Returns the types that another set shares with this one, together with everything that they contain.</summary>
@@ -200,7 +246,7 @@ internal sealed class ContractSet
         // A sum does not depend on the order, and states share the hashes of their common classes.
         var sum = Hash(ContractText.Write(state));
         foreach (var entry in Reach(state.Format, state.Type))
-            sum = unchecked(sum + (entry.Hash ??= Hash(ContractText.Write(entry.Contract))));
+            sum = unchecked(sum + (entry.Hash ??= Hash(ContractText.WithoutRemarks(ContractText.Write(entry.Contract)))));
         return sum;
 
         static long Hash(string text) => unchecked((long)XxHash64.HashToUInt64(Encoding.UTF8.GetBytes(text)));

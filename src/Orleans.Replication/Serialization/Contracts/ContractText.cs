@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Runtime.CompilerServices;
 using System.Text;
+using System.Text.RegularExpressions;
 using Orleans.Replication.Groups.Catalog;
 using static Orleans.Replication.Serialization.Contracts.StoredType;
 
@@ -10,10 +11,18 @@ namespace Orleans.Replication.Serialization.Contracts;
 /// The text of a <see cref="ContractSet"/>, in an application's file and in the cluster. docs/reference/formats.md defines
 /// it. A line without indentation needs no other line, so the order of states and types has no meaning.
 /// </summary>
-internal static class ContractText
+/// <remarks>
+/// A line that starts with <c>#+</c> is a remark. Release 0.7.0 takes it for a comment, no hash depends on it, and a parser
+/// skips a remark that it does not know. So whatever a later release adds to a contract must be a remark.
+/// </remarks>
+internal static partial class ContractText
 {
     private const string Retired = "retired";
     private const string Required = "required";
+    private const string Remark = "#+";
+
+    /// <summary>See <see cref="ContractSet.HasMarks"/>.</summary>
+    private const string WithMarks = "with-marks";
 
     private static readonly CultureInfo Invariant = CultureInfo.InvariantCulture;
 
@@ -22,7 +31,7 @@ internal static class ContractText
 
     public static string Write(ContractSet set)
     {
-        var text = new StringBuilder();
+        var text = new StringBuilder($"{Remark} {WithMarks}\n");
         foreach (var line in set.States.Values.Select(Write).Order(StringComparer.Ordinal))
             text.Append(line);
         var types = set.Types.OrderBy(type => type.Type.Text, StringComparer.Ordinal)
@@ -42,6 +51,9 @@ internal static class ContractText
     }
 
     public static string Write(TypeContract type) => Written.GetValue(type, WriteLines);
+
+    /// <summary>Returns a text as release 0.7.0 writes it.</summary>
+    public static string WithoutRemarks(string text) => text.Contains(Remark, StringComparison.Ordinal) ? Remarks().Replace(text, "") : text;
 
     /// <summary>Reads what <see cref="Write(ContractSet)"/> has written. It parses only the types that have changed.</summary>
     /// <param name="known">The result shares each of these types that has the same text.</param>
@@ -69,13 +81,15 @@ internal static class ContractText
     {
         var set = new ContractSet();
         var number = 0;
-        TypeContract? open = null;
+        TypeContract? open = null, remarked = null;
         foreach (var line in text.AsSpan().TrimStart('\uFEFF').EnumerateLines())
         {
             number++;
             var words = line.ToString().Split((char[]?)null, StringSplitOptions.RemoveEmptyEntries);
             try
             {
+                if (words is [Remark, _, ..])
+                    remarked = AddRemark(set, remarked, isIndented: char.IsWhiteSpace(line[0]), words[1..]);
                 if (words is [] or [['#', ..], ..])
                     continue;
                 if (words[0] is "<<<<<<<" or "=======" or ">>>>>>>" or "|||||||")
@@ -83,7 +97,7 @@ internal static class ContractText
                 if (char.IsWhiteSpace(line[0]))
                     AddLine(open ?? throw new FormatException("It is indented, but follows no class."), words);
                 else
-                    open = Begin(set, words);
+                    open = remarked = Begin(set, words);
             }
             catch (Exception error) when (error is FormatException or OverflowException)
             {
@@ -96,11 +110,25 @@ internal static class ContractText
 
     private static string WriteLines(TypeContract type)
     {
-        var text = new StringBuilder($"{type.Format} {Word(type.Kind)} {type.Type}\n");
+        var sign = type.IsOfRetiredSubclass ? $"{Remark} " : "";
+        var text = new StringBuilder($"{sign}{type.Format} {Word(type.Kind)} {type.Type}\n");
         foreach (var line in LinesOf(type))
-            text.Append("  ").Append(line).Append('\n');
+            text.Append("  ").Append(sign).Append(line).Append('\n');
+        foreach (var line in RemarksOf(type).Order(StringComparer.Ordinal))
+            text.Append($"  {Remark} ").Append(line).Append('\n');
         return text.ToString();
     }
+
+    private static IEnumerable<string> RemarksOf(TypeContract type) =>
+    [
+        .. type.Members.Where(member => member is { IsObsolete: true, IsRetired: false }).Select(one => $"obsolete {Escape(one.Name)}"),
+        .. type.RetiredSubclasses.Select(subclass => $"{Retired} subclass {subclass}"),
+        .. type.RetiredByName.Select(value => $"{Retired} named-{LineOf(value)}"),
+    ];
+
+    /// <summary>Matches a remark. Before the first line of a type, it also matches the empty line.</summary>
+    [GeneratedRegex(@"^\n?#\+ .*\n|^ +#\+ .*\n", RegexOptions.Multiline)]
+    private static partial Regex Remarks();
 
     private static string Word<T>(T value)
         where T : Enum => value.ToString().ToLowerInvariant();
@@ -132,15 +160,17 @@ internal static class ContractText
         foreach (var member in type.Members.OrderBy(one => one.Place).ThenBy(one => one.Name, ordinal))
             yield return Retire(member.IsRetired, LineOf(member, type));
         foreach (var value in type.Values.OrderBy(one => one.Number).ThenBy(one => one.Name, ordinal))
-        {
-            var stored = value.StoredName == value.Name ? "" : $" as {Escape(value.StoredName)}";
-            yield return Retire(value.IsRetired, string.Create(Invariant, $"value {value.Number} {value.Name}{stored}"));
-        }
-
+            yield return Retire(value.IsRetired, LineOf(value));
         foreach (var subclass in type.Subclasses.Select(one => one.Text).Order(ordinal))
             yield return $"subclass {subclass}";
 
         static string Retire(bool isRetired, string line) => isRetired ? $"{Retired} {line}" : line;
+    }
+
+    private static string LineOf(ValueContract value)
+    {
+        var stored = value.StoredName == value.Name ? "" : $" as {Escape(value.StoredName)}";
+        return string.Create(Invariant, $"value {value.Number} {value.Name}{stored}");
     }
 
     private static string LineOf(MemberContract member, TypeContract owner)
@@ -168,11 +198,64 @@ internal static class ContractText
             return set.States.TryAdd(address, new(address, format, naming, StoredType.Parse(stored))) ? null : throw Repeated();
         }
 
-        if (words is not [var typeFormat, var kind, var text])
-            throw Unknown();
-        var type = new TypeContract(typeFormat, Word<TypeKind>(kind), StoredType.Parse(text));
+        var type = TypeOf(words);
         return set.TryAdd(type) ? type : throw Repeated();
     }
+
+    private static TypeContract TypeOf(string[] words) =>
+        words is [var format, var kind, var text] ? new(format, Word<TypeKind>(kind), StoredType.Parse(text)) : throw Unknown();
+
+    /// <param name="open">The type to which an indented remark belongs.</param>
+    /// <returns>The type to which the next remarks belong.</returns>
+    private static TypeContract? AddRemark(ContractSet set, TypeContract? open, bool isIndented, string[] words)
+    {
+        try
+        {
+            if (words is [WithMarks])
+            {
+                set.HasMarks = true;
+                return open;
+            }
+
+            if (!isIndented)
+                return TypeOf(words) with { IsOfRetiredSubclass = true } is var type && set.TryAdd(type) ? type : null;
+            if (open is not null)
+                AddRemark(open, words);
+        }
+        catch (Exception error) when (error is FormatException or OverflowException)
+        {
+            // A later release has written it, or it is a comment of the application.
+        }
+
+        return isIndented ? open : null;
+    }
+
+    private static void AddRemark(TypeContract type, string[] words)
+    {
+        switch (words)
+        {
+            case ["obsolete", var name]:
+                if (type.Members.FindIndex(member => !member.IsRetired && member.Name == Plain(name)) is >= 0 and var at)
+                    type.Members[at] = type.Members[at] with { IsObsolete = true };
+                break;
+            case [Retired, "subclass", var subclass]:
+                type.RetiredSubclasses.Add(StoredType.Parse(subclass));
+                break;
+            case [Retired, "named-value", .. var value]:
+                type.RetiredByName.Add(ValueOf(value, isRetired: true));
+                break;
+            case var _ when type.IsOfRetiredSubclass:
+                AddLine(type, words);
+                break;
+        }
+    }
+
+    private static ValueContract ValueOf(ReadOnlySpan<string> words, bool isRetired) => words switch
+    {
+        [var number, var name] => new(name, long.Parse(number, Invariant), name, isRetired),
+        [var number, var name, "as", var stored] => new(name, long.Parse(number, Invariant), Plain(stored), isRetired),
+        _ => throw Unknown(),
+    };
 
     private static FormatException Conflict() =>
         new("It is the mark of a merge conflict. Take the whole file from the branch that you deploy, and run the test again.");
@@ -209,8 +292,8 @@ internal static class ContractText
                 var at = (int.Parse(section, NumberStyles.None, Invariant), uint.Parse(id, NumberStyles.None, Invariant));
                 type.Members.Add(new(Plain(name), StoredType.Parse(stored), at) { HasId = kind == "id", IsRetired = isRetired });
                 break;
-            case ["value", var number, var name, .. var rest] when rest is [] or ["as", _]:
-                type.Values.Add(new(name, long.Parse(number, Invariant), rest.IsEmpty ? name : Plain(rest[1]), isRetired));
+            case ["value", .. var value]:
+                type.Values.Add(ValueOf(value, isRetired));
                 break;
             case ["subclass", var subclass]:
                 type.Subclasses.Add(StoredType.Parse(subclass));

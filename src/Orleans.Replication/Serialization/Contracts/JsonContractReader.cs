@@ -1,6 +1,7 @@
 using Newtonsoft.Json;
 using Newtonsoft.Json.Converters;
 using Newtonsoft.Json.Serialization;
+using Orleans.Replication.Serialization.Classes;
 using Orleans.Replication.Serialization.Json;
 
 namespace Orleans.Replication.Serialization.Contracts;
@@ -53,8 +54,11 @@ internal sealed class JsonContractReader(string format, JsonSerializerSettings s
             var declared = IsRead(property, members)
                 ? TypeOf(property.PropertyType!, property.Converter ?? items, property.ItemConverter)
                 : StoredType.Computed;
-            contract.Members.Add(
-                new(property.PropertyName!, declared) { IsRequired = required is Required.Always or Required.AllowNull });
+            contract.Members.Add(new(property.PropertyName!, declared)
+            {
+                IsRequired = required is Required.Always or Required.AllowNull,
+                IsObsolete = JsonMember.FindDeclared(property) is { } member && MemberNames.IsObsolete(member),
+            });
         }
     }
 

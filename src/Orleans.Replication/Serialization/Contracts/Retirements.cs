@@ -8,7 +8,7 @@ internal sealed class Retirements
 {
     private readonly Dictionary<(string Format, string Type), TypeContract> _changed = [];
 
-    /// <summary>The classes of retired members. The later build may lack them.</summary>
+    /// <summary>The classes of retired members and subclasses. The later build may lack them.</summary>
     private readonly List<TypeContract> _left = [];
 
     /// <param name="owner">The class of the later build.</param>
@@ -21,6 +21,24 @@ internal sealed class Retirements
             return;
         members.Add(member with { IsRetired = true });
         _left.AddRange(former.TypesIn(formerFormat, member.Type).Select(type => type with { Format = owner.Format }));
+    }
+
+    /// <inheritdoc cref="Add(TypeContract, MemberContract, ContractSet, string)"/>
+    public void Add(TypeContract owner, StoredType subclass, ContractSet former, string formerFormat)
+    {
+        var subclasses = CopyOf(owner).RetiredSubclasses;
+        if (subclasses.Exists(other => other.Text == subclass.Text))
+            return;
+        subclasses.Add(subclass);
+        _left.AddRange(former.TypesIn(formerFormat, subclass).Select(type => type with { Format = owner.Format, IsOfRetiredSubclass = true }));
+    }
+
+    /// <summary>Retires a value that JSON has stored by its name.</summary>
+    public void AddByName(TypeContract owner, ValueContract value)
+    {
+        var values = CopyOf(owner).RetiredByName;
+        if (!values.Exists(other => other.StoredName == value.StoredName))
+            values.Add(value with { IsRetired = true });
     }
 
     public void Add(TypeContract owner, ValueContract value)
@@ -45,7 +63,7 @@ internal sealed class Retirements
         var merged = new ContractSet();
         foreach (var (address, state) in now.States)
             merged.States[address] = state;
-        foreach (var type in _changed.Values.Concat(now.Types).Concat(_left))
+        foreach (var type in _changed.Values.Concat(now.Types).Concat(_left.OrderBy(type => type.IsOfRetiredSubclass)))
             merged.TryAdd(type);
         return merged;
     }
@@ -59,6 +77,8 @@ internal sealed class Retirements
         {
             Members = [.. owner.Members],
             Values = [.. owner.Values],
+            RetiredSubclasses = [.. owner.RetiredSubclasses],
+            RetiredByName = [.. owner.RetiredByName],
             RetiredNames = [.. owner.RetiredNames],
             Marks = new(owner.Marks, StringComparer.Ordinal),
         };

@@ -5,7 +5,6 @@ using Newtonsoft.Json;
 using Newtonsoft.Json.Serialization;
 using Orleans.Replication.Model;
 using Orleans.Replication.Serialization.Classes;
-using Orleans.Replication.Serialization.Shapes;
 
 namespace Orleans.Replication.Serialization.Json;
 
@@ -96,11 +95,11 @@ internal sealed partial class JsonAdvice(ILoggerFactory loggers)
                 Log(member.Declared, "is read in reverse order. Use a list.");
         }
 
-        var names = written.Where(member => member.HoldsValue).Select(member => MemberNote.Plain(member.Declared.Name))
+        var names = written.Where(member => member.HoldsValue).Select(member => MemberNames.Plain(member.Declared.Name))
             .ToHashSet(StringComparer.OrdinalIgnoreCase);
         foreach (var (_, _, stored) in StoredMembers.Of(contract.CreatedType)?.All ?? [])
         {
-            if (names.Contains(MemberNote.Plain(stored.Name)) || stored.IsDefined(typeof(JsonIgnoreAttribute)))
+            if (names.Contains(MemberNames.Plain(stored.Name)) || stored.IsDefined(typeof(JsonIgnoreAttribute)))
                 continue;
 
             if (blank is null || stored is not FieldInfo list || !written.Exists(getter => Returns(getter, list, blank)))

@@ -50,8 +50,13 @@ internal sealed record JsonMember(JsonObjectContract Owner, JsonProperty Propert
     public static IEnumerable<JsonMember> Of(JsonObjectContract owner) =>
         from property in owner.Properties
         where property is { Ignored: false, Readable: true }
-        from declared in property.DeclaringType!.GetMember(property.UnderlyingName!, StoredMembers.Own).Take(1)
+        let declared = FindDeclared(property)
+        where declared is not null
         select new JsonMember(owner, property, declared);
+
+    /// <returns>Null for a parameter of a constructor, and for a property that a resolver has made up.</returns>
+    public static MemberInfo? FindDeclared(JsonProperty property) =>
+        property.DeclaringType?.GetMember(property.UnderlyingName ?? "", StoredMembers.Own).FirstOrDefault();
 
     public static bool UsesParameters(JsonObjectContract contract) =>
         contract.CreatorParameters.Count > 0 && (contract.OverrideCreator is not null || contract.DefaultCreator is null);

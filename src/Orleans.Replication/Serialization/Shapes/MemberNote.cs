@@ -1,4 +1,5 @@
 using System.Reflection;
+using Orleans.Replication.Serialization.Classes;
 
 namespace Orleans.Replication.Serialization.Shapes;
 
@@ -28,19 +29,13 @@ internal sealed class MemberNote(string shape, string names, string className)
         var objects = shape.Objects();
         var names = from one in objects
                     from member in one.Members.OrderBy(member => member.Key)
-                    select one.HasNames ? Plain(member.Value.Name) : "";
+                    select one.HasNames ? MemberNames.Plain(member.Value.Name) : "";
         return objects.Exists(one => one.HasNames) ? new(shape.ToString(), string.Join(',', names), NameOf(named)) : null;
     }
 
     /// <returns>Null for a text in another format.</returns>
     public static MemberNote? Parse(string text) =>
         text.Split(' ', 3) is [var shape, var names, var className] ? new(shape, names, className) : null;
-
-    /// <summary>
-    /// Returns a name by which <c>Sold</c>, <c>_sold</c> and the compiler's field for it differ only in their case.
-    /// </summary>
-    public static string Plain(string? member) =>
-        (member ?? "").Split('.')[^1].Replace(">k__BackingField", "", StringComparison.Ordinal).TrimStart('<', '_');
 
     /// <summary>Returns the name of a class that stays when it is renamed, if it has an alias.</summary>
     private static string NameOf(Type? type) => type switch

@@ -1,4 +1,4 @@
-using System.Text.RegularExpressions;
+using static Orleans.Replication.Serialization.Classes.MemberNames;
 using Orleans.Replication.Serialization.Classes;
 using Names = System.Collections.Generic.Dictionary<(int Section, uint Id), string>;
 using Place = (int Section, uint Id);
@@ -45,7 +45,7 @@ internal sealed record Misreading(string? Path, string Problem, Certainty Certai
 /// Finds the members of one object that have another place than they were stored in. Orleans reads by place, so after
 /// <c>(Available, Sold)</c> has become <c>(Available, Reserved, Sold)</c>, it would give the value of Sold to Reserved.
 /// </summary>
-internal static partial class MovedMembers
+internal static class MovedMembers
 {
     private const string Remedy =
         "Give it its former position, [Id] and class again. Add a new parameter at the end, and a "
@@ -68,10 +68,6 @@ internal static partial class MovedMembers
             .Select(note => Find(written, note, read))
             .OrderBy(one => one?.Certainty).FirstOrDefault();
     }
-
-    private static bool AreSame(string? name, string? other) =>
-        !string.IsNullOrEmpty(name)
-            && MemberNote.Plain(name).Equals(MemberNote.Plain(other), StringComparison.OrdinalIgnoreCase);
 
     private static bool Has(WireShape read, string? name) => read.Members.Values.Any(member => AreSame(name, member.Name));
 
@@ -98,15 +94,14 @@ internal static partial class MovedMembers
     /// <summary>Decides whether the member in a new place is the stored one, or a new one with its name.</summary>
     private static Misreading? Judge(Names names, WireShape read, Place before, Place now)
     {
-        var (name, successor) = (names[before], MemberNote.Plain(read.Members.GetValueOrDefault(before).Name));
+        var (name, successor) = (names[before], Plain(read.Members.GetValueOrDefault(before).Name));
         var taken = names.GetValueOrDefault(now);
-
-        // "Price" was renamed to "OldPrice", beside a new "Price". The builds before and after that read each other's records.
-        if (AreSame(taken ?? successor, $"Old{name}"))
+        var keepsIds = now.Section == before.Section && read.ExplicitIds.Contains(now);
+        if (IsFormerName(taken ?? successor, name, keepsIds))
             return null;
         var renamed = $"was stored in the place of '{successor}', which reads its value. If that is "
             + $"meant, name the latter 'Old{name}'. If not: {Remedy}";
-        if (now.Section != before.Section || !read.ExplicitIds.Contains(now))
+        if (!keepsIds)
         {
             var remedy = now.Section > before.Section ? $"{Remedy} {Misreading.RecordRemedy}" : Remedy;
             return taken is null && IsAkin(successor)
@@ -122,21 +117,14 @@ internal static partial class MovedMembers
             return Doubt(renamed);
 
         // A longer name may be the former member, as "NetPrice" beside a new "Price". Or it is a new one, as "MaxHealth".
-        if (successor.Length > 0 && !IsFormerName(successor, name))
+        if (successor.Length > 0 && !IsFormerName(successor, name, keepsIds))
             return new(null, renamed, Certainty.Hint);
-        return taken is not null && !IsFormerName(taken, name) ? new(null, inherited, Certainty.Hint) : null;
+        return taken is not null ? new(null, inherited, Certainty.Hint) : null;
 
         bool IsAkin(string other) => other.Contains(name, StringComparison.OrdinalIgnoreCase);
 
         static Misreading Doubt(string problem) => new(null, problem, Certainty.Doubt);
     }
-
-    /// <summary>True for <c>LegacyPrice</c> or <c>PriceV1</c> beside <c>Price</c>.</summary>
-    private static bool IsFormerName(string longer, string name) =>
-        FormerMark().IsMatch(MemberNote.Plain(longer).Replace(MemberNote.Plain(name), "", StringComparison.OrdinalIgnoreCase));
-
-    [GeneratedRegex(@"^_*(old|former|legacy|obsolete|deprecated|v\d+)_*$", RegexOptions.IgnoreCase | RegexOptions.CultureInvariant)]
-    private static partial Regex FormerMark();
 
     /// <summary>
     /// Without names, a move is assumed only if no stored member is read, and another section has room for them all.

@@ -165,7 +165,7 @@ internal sealed class WireShape(WireKind kind)
             members?.All.Where(member => member.HasId).Select(member => (member.Section, member.Id)) ?? []);
         shape.ObsoletePlaces.UnionWith(
             from member in members?.All ?? []
-            where member.Member.IsDefined(typeof(ObsoleteAttribute), inherit: false)
+            where MemberNames.IsObsolete(member.Member)
             select (member.Section, member.Id));
         if (firstItem is { } id)
         {

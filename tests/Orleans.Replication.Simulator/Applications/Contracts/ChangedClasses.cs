@@ -1,5 +1,7 @@
 using Microsoft.Extensions.DependencyInjection;
 using Newtonsoft.Json;
+using Orleans.Configuration;
+using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Serialization.Contracts;
 using Orleans.Serialization;
@@ -10,6 +12,8 @@ namespace Orleans.Replication.Simulator.Applications;
 /// <summary>A build that would misread stored states does not serve, and a build that has served always starts again.</summary>
 internal static class ChangedClasses
 {
+    private const string NewSet = "added";
+
     public enum Storage
     {
         InGroup,
@@ -49,6 +53,64 @@ internal static class ChangedClasses
         var it = await DeviceCluster.StartAsync(sim, settings => In(storage, settings), stores: false);
         await it.RequireStartAsync(it.Silos[0], it.With(typeof(Breaking)));
         it.RequireWarnings(0);
+    }
+
+    [Scenario]
+    public static async Task A_record_that_appears_beside_the_former_build_opens_the_break(Simulation sim, Storage storage)
+    {
+        var it = await DeviceCluster.StartAsync(sim, settings => In(storage, settings), stores: false);
+        await it.RequireStartAsync(it.Silos[0], it.With(typeof(Breaking)));
+        await it.ActivateAsync();
+        await sim.Delay(Seconds(5));
+
+        it.RequireWarnings(1);
+        var status = await it.Terminal.RequireAsync("status");
+        sim.Require(status.Says("which now means Pending"), $"{status}");
+        await it.RequireStartAsync(it.Silos[1], it.With(typeof(Breaking)));
+    }
+
+    [Scenario]
+    public static async Task A_record_that_appears_after_the_rollout_opens_no_break(Simulation sim)
+    {
+        var it = await DeviceCluster.StartAsync(sim, stores: false);
+        await it.Deployment.RollOutAsync(it.With(typeof(Breaking)));
+        await sim.Delay(Seconds(5));
+        await it.ActivateAsync();
+        await sim.Delay(Seconds(5));
+
+        it.RequireWarnings(0);
+    }
+
+    [Scenario]
+    public static async Task A_refused_build_creates_no_shard_set(Simulation sim, Storage storage)
+    {
+        var it = await DeviceCluster.StartAsync(sim, settings => In(storage, settings));
+        await it.RequireRefusalAsync(it.Silos[0], WithNewSet(it.With(typeof(Breaking))));
+
+        var hasMap = await it.Silos[1].CallAsync(services => Task.FromResult(
+            ShardMaps.Find(services.GetRequiredService<IReplicationHost>().GetGroup(ReplicationGroups.Default), NewSet) is not null));
+        sim.Require(!hasMap, "The refused build has created its shard set.");
+    }
+
+    [Scenario]
+    public static async Task A_build_may_add_a_shard_set_and_change_an_empty_state(Simulation sim, Storage storage)
+    {
+        var it = await DeviceCluster.StartAsync(sim, settings => In(storage, settings with { Silos = 1 }), stores: false);
+        await it.RequireStartAsync(it.Silos[0], WithNewSet(it.With(typeof(Breaking))));
+        it.RequireWarnings(0);
+    }
+
+    [Scenario]
+    public static async Task A_build_that_returns_warns_once_of_a_member_that_was_removed_meanwhile(Simulation sim)
+    {
+        var it = await DeviceCluster.StartAsync(sim);
+        await it.Deployment.RollOutAsync(it.With(typeof(WithLevel)));
+        await it.Deployment.RollOutAsync(it.With(typeof(First)));
+        it.RequireWarnings(0, "a later build has removed");
+
+        await it.Deployment.RollOutAsync(it.With(typeof(WithLevel)));
+        await sim.Delay(Seconds(2));
+        it.RequireWarnings(1, "a later build has removed 'state.Extra'");
     }
 
     [Scenario]
@@ -247,6 +309,11 @@ internal static class ChangedClasses
 
     private static Settings In(Storage storage, Settings settings) =>
         storage == Storage.InShards ? settings with { HasShards = true, Place = Settings.Set } : settings;
+
+    private static Settings WithNewSet(Settings settings) => settings with
+    {
+        More = settings.More + (silo => silo.Configure<RaftReplicationOptions>(options => options.Shards[NewSet] = new() { Count = 2 })),
+    };
 
     private static Settings WithSteps(Settings settings, params Step[] steps) => settings with
     {

@@ -24,7 +24,7 @@ internal sealed class DeviceCluster(Simulation sim, Deployment deployment)
         var it = new DeviceCluster(sim, new(sim, change?.Invoke(settings) ?? settings));
         await it.Deployment.StartAsync();
         if (stores)
-            await it.CallAsync(device => device.Activate());
+            await it.ActivateAsync();
         await sim.Delay(Seconds(6));
         return it;
     }
@@ -58,6 +58,8 @@ internal sealed class DeviceCluster(Simulation sim, Deployment deployment)
         return refusal;
     }
 
+    public Task ActivateAsync() => CallAsync(device => device.Activate());
+
     public async Task RequireActiveAsync()
     {
         var status = await CallAsync(device => device.ReadStatus());
@@ -67,10 +69,10 @@ internal sealed class DeviceCluster(Simulation sim, Deployment deployment)
     public static Task<NotedContracts> ReadNotedAsync(Node node) => node.CallAsync(services => ContractTable.ReadAsync(
         services.GetRequiredService<DataRoutes>().ClientOf(ReplicationGroups.Default), CancellationToken.None));
 
-    public void RequireWarnings(int expected)
+    public void RequireWarnings(int expected, string words = "would misread")
     {
-        var warnings = sim.Warnings!.Count(text => text.Contains("would misread", StringComparison.Ordinal));
-        sim.Require(warnings == expected, $"{warnings} warnings name a break, not {expected}.");
+        var warnings = sim.Warnings!.Count(text => text.Contains(words, StringComparison.Ordinal));
+        sim.Require(warnings == expected, $"{warnings} warnings say '{words}', not {expected}.");
     }
 
     private static Settings With(Settings settings, Type? build, bool refuses = true, params string[] permits) => settings with

@@ -1,0 +1,57 @@
+using System.Reflection;
+using System.Text.RegularExpressions;
+
+namespace Orleans.Replication.Serialization.Classes;
+
+/// <summary>The rules for the names and marks of members. Reads, contracts and operations between builds all use these.</summary>
+internal static partial class MemberNames
+{
+    /// <summary>
+    /// Returns a name by which <c>Sold</c>, <c>_sold</c> and the compiler's field for it differ only in their case.
+    /// </summary>
+    public static string Plain(string? member) =>
+        (member ?? "").Split('.')[^1].Replace(">k__BackingField", "", StringComparison.Ordinal).TrimStart('<', '_');
+
+    /// <summary>Like <see cref="Plain"/>, and also the same for <c>TaxRate</c> and the JSON name <c>tax_rate</c>.</summary>
+    public static string Loose(string member) => string.Concat(Plain(member).Where(char.IsLetterOrDigit)).ToUpperInvariant();
+
+    /// <summary>True if two names differ at most in their <see cref="Plain"/> form. False for a missing name.</summary>
+    public static bool AreSame(string? name, string? other) =>
+        !string.IsNullOrEmpty(name) && Plain(name).Equals(Plain(other), StringComparison.OrdinalIgnoreCase);
+
+    /// <summary>
+    /// True if a member was renamed to make room for a new one with its name, as <c>OldPrice</c> or <c>LegacyPrice</c> beside a
+    /// new <c>Price</c>. The builds before and after that read each other's values.
+    /// </summary>
+    /// <param name="keepsIds">
+    /// True if the new member has an [Id] in the same section. Only then does <c>PriceV1</c> count too. Among the parameters of
+    /// a record, <c>PriceV2</c> is as likely to be an inserted one.
+    /// </param>
+    public static bool IsFormerName(string? longer, string name, bool keepsIds) =>
+        Plain(name) is { Length: > 0 } plain && Plain(longer).Contains(plain, StringComparison.OrdinalIgnoreCase)
+        && FormerMark().Match(Plain(longer).Replace(plain, "", StringComparison.OrdinalIgnoreCase)) is { Success: true } mark
+        && (keepsIds || !mark.Groups["version"].Success);
+
+    /// <summary>True if the application has marked a member, or the property of a backing field. Its value may then be lost.</summary>
+    public static bool IsObsolete(MemberInfo member) =>
+        member.IsDefined(typeof(ObsoleteAttribute), inherit: false)
+        || (member is FieldInfo && Array.Exists(
+            member.DeclaringType!.GetProperties(StoredMembers.Own),
+            property => AreSame(member.Name, property.Name) && property.IsDefined(typeof(ObsoleteAttribute), inherit: false)));
+
+    /// <summary>Returns the <see cref="Loose"/> names of all fields and properties of a class, also of those that are not stored.</summary>
+    public static HashSet<string> DeclaredIn(Type type)
+    {
+        HashSet<string> names = [];
+        for (var owner = type; owner is not null && StoredMembers.IsOfApplication(owner); owner = owner.BaseType)
+        {
+            names.UnionWith(owner.GetFields(StoredMembers.Own).Select(field => Loose(field.Name)));
+            names.UnionWith(owner.GetProperties(StoredMembers.Own).Select(property => Loose(property.Name)));
+        }
+
+        return names;
+    }
+
+    [GeneratedRegex(@"^_*(old|former|legacy|obsolete|deprecated|(?<version>v\d+))_*$", RegexOptions.IgnoreCase | RegexOptions.CultureInvariant)]
+    private static partial Regex FormerMark();
+}

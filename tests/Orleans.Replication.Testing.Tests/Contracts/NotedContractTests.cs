@@ -1,0 +1,147 @@
+using Newtonsoft.Json;
+using Newtonsoft.Json.Converters;
+using Orleans.Replication.Serialization.Contracts;
+
+namespace Orleans.Replication.Testing.Tests.Contracts;
+
+/// <summary>What the cluster keeps of the builds that have served, and how it judges the next one by that.</summary>
+public sealed class NotedContractTests(Builds builds) : IClassFixture<Builds>
+{
+    private const string? Safe = null;
+
+    private NotedContract? _noted;
+
+    internal enum Tier
+    {
+        Basic,
+        Gold,
+    }
+
+    [Theory]
+    [InlineData(Builds.Json)]
+    [InlineData(Builds.Binary)]
+    public void A_mark_changes_no_hash_but_is_noted_and_can_be_taken_back(string format)
+    {
+        var plain = builds.Describe(format, typeof(Before.Wallet));
+        var marked = builds.Describe(format, typeof(Later.Wallet));
+        var dropping = builds.Describe(format, typeof(After.Wallet));
+
+        Serve(plain);
+        AssertVerdict("marks it [Obsolete]", dropping);
+        Serve(marked);
+        Assert.Single(_noted!.Served);
+        AssertVerdict(Safe, dropping);
+        Assert.Null(Judge(marked).Merged);
+        Serve(plain);
+        AssertVerdict("marks it [Obsolete]", dropping);
+    }
+
+    [Fact]
+    public void A_rollback_retires_a_subclass_and_the_next_build_is_compared_with_it()
+    {
+        var second = builds.Describe(Builds.Json, typeof(Order));
+        var first = Builds.Edit(second, $"  subclass {typeof(Voucher).FullName}\n", "");
+        var withLevel = Builds.Edit(first, "  member Payment ", "  member Level int\n  member Payment ");
+        Serve(first, second, first);
+        AssertVerdict(Safe, withLevel);
+        Serve(withLevel);
+
+        AssertVerdict(Safe, Builds.Edit(second, "  member Payment ", "  member Level int\n  member Payment "));
+        AssertVerdict("'Order.Payment(Voucher).Cents' looks like 'Value'", Builds.Edit(second, "member Value ", "member Cents "));
+    }
+
+    [Fact]
+    public void A_rollback_retires_a_name_of_an_enum_and_a_new_name_may_not_take_its_number()
+    {
+        var second = builds.Describe(Builds.Json, typeof(Member));
+        var first = Builds.Edit(second, "  value 1 Gold\n", "");
+        var withOther = Builds.Edit(second, "value 1 Gold", "value 2 Silver");
+        Serve(first, second, first);
+        AssertVerdict(Safe, withOther);
+        Serve(withOther);
+
+        AssertVerdict(Safe, Builds.Edit(second, "value 1 Gold", "value 1 Gold\n  value 2 Silver"));
+        AssertVerdict("stores Tier.Gold by its name", Builds.Edit(second, "value 1 Gold", "value 1 Golden\n  value 2 Silver"));
+    }
+
+    /// <summary>Release 0.7.0 takes each remark for a comment, and writes the text without them.</summary>
+    [Fact]
+    public void A_text_without_its_remarks_is_a_whole_contract()
+    {
+        var second = builds.Describe(Builds.Json, typeof(Order));
+        var first = Builds.Edit(second, $"  subclass {typeof(Voucher).FullName}\n", "");
+        Serve(first, second, first);
+        var text = ContractText.Write(_noted!.Unpack()!);
+
+        var plain = ContractText.WithoutRemarks(text);
+
+        Assert.Contains("Voucher", text, StringComparison.Ordinal);
+        Assert.DoesNotContain("Voucher", plain, StringComparison.Ordinal);
+        Assert.Equal(plain, ContractText.WithoutRemarks(ContractText.Write(first.Only(first.States.Values.Single()))));
+    }
+
+    private ContractVerdict Judge(ContractSet build) =>
+        ContractRules.Judge(new(build, build.States.Values.Single(), "storage/Default"), _noted, permits: []);
+
+    private void Serve(params ContractSet[] inOrder)
+    {
+        foreach (var build in inOrder)
+            _noted = NotedContract.Decode(ContractRules.Next(Judge(build), permits: [], int.MaxValue).Encode());
+    }
+
+    private void AssertVerdict(string? expected, ContractSet build)
+    {
+        if (expected is null)
+            Assert.Null(Judge(build).Break);
+        else
+            Assert.Contains(expected, Judge(build).Break?.Text, StringComparison.Ordinal);
+    }
+
+    [GenerateSerializer]
+    internal abstract class Payment;
+
+    [GenerateSerializer]
+    internal sealed class Voucher : Payment
+    {
+        [Id(0)] public int Value { get; set; }
+    }
+
+    [GenerateSerializer]
+    internal sealed class Order
+    {
+        [Id(0)] public Payment? Payment { get; set; }
+    }
+
+    [GenerateSerializer]
+    internal sealed class Member
+    {
+        [Id(0), JsonConverter(typeof(StringEnumConverter))] public Tier Tier { get; set; }
+    }
+
+    internal static class Before
+    {
+        [GenerateSerializer]
+        internal sealed class Wallet
+        {
+            [Id(0)] public string? Colour { get; set; }
+        }
+    }
+
+    internal static class Later
+    {
+        [GenerateSerializer]
+        internal sealed class Wallet
+        {
+            [Id(0), Obsolete("The next build drops it.")] public string? Colour { get; set; }
+        }
+    }
+
+    internal static class After
+    {
+        [GenerateSerializer]
+        internal sealed class Wallet
+        {
+            [Id(1)] public int Weight { get; set; }
+        }
+    }
+}
