@@ -1,5 +1,4 @@
 using static Orleans.Replication.Serialization.Classes.MemberNames;
-using Orleans.Replication.Serialization.Classes;
 using Names = System.Collections.Generic.Dictionary<(int Section, uint Id), string>;
 using Place = (int Section, uint Id);
 
