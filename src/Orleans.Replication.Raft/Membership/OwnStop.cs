@@ -99,7 +99,8 @@ internal sealed class OwnStop(
             && (members.Voters.Count > options.MaxVoters || members.Members.Any(member => IsSpare(member) && Stays(member)));
     }
 
-    private bool IsSpare(RaftMember member) => member.Role == RaftMemberRole.Learner && options.IsStandby?.Invoke(member.Id) != true;
+    private bool IsSpare(RaftMember member) =>
+        member.Role == RaftMemberRole.Learner && options.IsStandby?.Invoke(member.Id) != true;
 
     private bool Stays(RaftMember member) => _answers.TryGetValue(member.Id, out var answer) && !answer.Stopping;
 

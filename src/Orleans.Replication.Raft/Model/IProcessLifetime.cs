@@ -8,10 +8,14 @@ internal interface IProcessLifetime
     /// <summary>Cancelled when the process begins to stop. The member then notifies its peers, and takes part as before.</summary>
     CancellationToken Stopping { get; }
 
-    /// <summary>True if the folder does not outlive the process. Its vote then moves at a stop, even if the majority is safe.</summary>
+    /// <summary>
+    /// True if the folder does not outlive the process. Its vote then moves at a stop, even if the majority is safe.
+    /// </summary>
     bool IsDisposable { get; }
 
-    /// <summary>False while a stopping leader must keep leading, because the last writes of processes have a short time limit.</summary>
+    /// <summary>
+    /// False while a stopping leader must keep leading, because the last writes of processes have a short time limit.
+    /// </summary>
     bool MayStepDown { get; }
 
     /// <summary>

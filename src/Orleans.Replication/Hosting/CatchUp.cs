@@ -44,7 +44,8 @@ internal sealed partial class CatchUp(ILogger logger)
         catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
         {
             var status = group.GetStatus();
-            LogGaveUp(group.Name, timeout, status.Leader ?? "none", status.WaitsFor ?? $"Reads that need the leader wait until enough peers are up: {group.NeededVoters}.");
+            var reason = status.WaitsFor ?? $"Reads that need the leader wait until enough peers are up: {group.NeededVoters}.";
+            LogGaveUp(group.Name, timeout, status.Leader ?? "none", reason);
         }
     }
 

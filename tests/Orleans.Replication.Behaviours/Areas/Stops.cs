@@ -2,7 +2,9 @@ using Microsoft.Extensions.Hosting;
 
 namespace Behaviours.Areas;
 
-/// <summary>Programs that start or stop their silos in an unusual order. Votes follow both, but nothing may wait without an end.</summary>
+/// <summary>
+/// Programs that start or stop their silos in an unusual order. Votes follow both, but nothing may wait without an end.
+/// </summary>
 public static class Stops
 {
     private const string DefaultWait = "PeerShutdownTimeout=20s";

@@ -35,7 +35,8 @@ internal static class RolloutBreaks
     private static bool DemoteFirst(MembershipFacts facts, out MembershipStep? __result)
     {
         var stopping = facts.Voters.FirstOrDefault(voter => voter is { Stops: true, IsAlive: true } && voter.Id != facts.Leader).Id;
-        var isBroken = stopping is not null && facts.Voters.Count == facts.MaxVoters && facts.Learners.Any(learner => learner.IsReady);
+        var isBroken = stopping is not null && facts.Voters.Count == facts.MaxVoters
+            && facts.Learners.Any(learner => learner.IsReady);
         return Return(isBroken ? new(MemberChange.Demote, stopping!) : null, out __result) || !isBroken;
     }
 

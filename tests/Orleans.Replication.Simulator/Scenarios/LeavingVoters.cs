@@ -66,12 +66,14 @@ internal static class LeavingVoters
         foreach (var voter in voters)
             sim.Network[leader.Machine, voter.Machine].Fault = LinkFault.Cut;
         var removal = learner.CallAsync(group => group.RemoveAsync(learner.Id));
-        sim.Require(await sim.UntilAsync(Ms(600), () => learner.Status.Role == RaftRole.Removed, Ms(1)), "The learner lacks the entry.");
+        sim.Require(
+            await sim.UntilAsync(Ms(600), () => learner.Status.Role == RaftRole.Removed, Ms(1)), "The learner lacks the entry.");
         leader.Machine.Kill();
         await removal;
 
         await cluster.RequireWriteAsync(voters, Seconds(60));
-        sim.Require(!cluster.Leader.Read(group => group.IsMember(learner.Id)), "The removal has returned, but the learner is a member.");
+        sim.Require(
+            !cluster.Leader.Read(group => group.IsMember(learner.Id)), "The removal has returned, but the learner is a member.");
 
         async Task<bool> StayAsync()
         {

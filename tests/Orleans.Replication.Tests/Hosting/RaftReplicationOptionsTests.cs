@@ -225,7 +225,9 @@ public sealed class RaftReplicationOptionsTests
     public void The_options_for_discarded_disks_are_refused_where_they_cannot_work()
     {
         Refused("DisposableDataDirectory is set, but no new silo could find", options => options.DisposableDataDirectory = true);
-        Refused("DisposableDataDirectory is set together with Shards", options => Disposable(options).Shards["orders"] = new() { Count = 2 });
+        Refused(
+            "DisposableDataDirectory is set together with Shards",
+            options => Disposable(options).Shards["orders"] = new() { Count = 2 });
         Refused("DisposableDataDirectory is set together with Standby", options => Disposable(options).Standby = true);
         Refused("RequireExistingCluster is set together with RestoreFrom", options =>
         {

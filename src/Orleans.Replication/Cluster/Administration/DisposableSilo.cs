@@ -69,7 +69,9 @@ internal sealed partial class DisposableSilo(
         }
     }
 
-    /// <summary>Call this after the replicas have closed. Without the mark, the next start learns of the removal, and writes it.</summary>
+    /// <summary>
+    /// Call this after the replicas have closed. Without the mark, the next start learns of the removal, and writes it.
+    /// </summary>
     public void MarkFolder()
     {
         try
@@ -100,7 +102,9 @@ internal sealed partial class DisposableSilo(
     }
 
     /// <param name="groups">The groups to leave, in order.</param>
-    /// <returns>False if the token was cancelled first, or if the voters that stay are no majority, as when all silos stop.</returns>
+    /// <returns>
+    /// False if the token was cancelled first, or if the voters that stay are no majority, as when all silos stop.
+    /// </returns>
     private async Task<bool> TryLeaveAsync(List<RaftGroup> groups, CancellationToken cancellationToken)
     {
         lifetime.Announce();

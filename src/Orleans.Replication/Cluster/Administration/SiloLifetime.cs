@@ -45,7 +45,9 @@ internal sealed partial class SiloLifetime(
             if (_isChecking || !HasCaughtUp())
                 return StartProgress.UnderWay;
             Interlocked.CompareExchange(ref _progressAt, time.GetTimestamp(), Never);
-            return time.GetElapsedTime(Interlocked.Read(ref _progressAt)) < StartPatience ? StartProgress.UnderWay : StartProgress.Overdue;
+            return time.GetElapsedTime(Interlocked.Read(ref _progressAt)) < StartPatience
+                ? StartProgress.UnderWay
+                : StartProgress.Overdue;
         }
     }
 
@@ -73,7 +75,10 @@ internal sealed partial class SiloLifetime(
         lifecycle.Subscribe(nameof(SiloLifetime), ServiceLifecycleStage.Last, CompleteAsync, AnnounceAsync);
     }
 
-    /// <summary>Limits a last step of the stop: to the rest of <see cref="RaftReplicationOptions.PeerShutdownTimeout"/>, at least a quarter.</summary>
+    /// <summary>
+    /// Limits a last step of the stop: to the rest of <see cref="RaftReplicationOptions.PeerShutdownTimeout"/>, at least a
+    /// quarter.
+    /// </summary>
     public CancellationTokenSource LimitStep()
     {
         var limit = options.Value.PeerShutdownTimeout;
@@ -137,7 +142,8 @@ internal sealed partial class SiloLifetime(
     private Task CompleteAsync(CancellationToken cancellationToken)
     {
         _hasStarted = true;
-        if (IsDisposable && options.Value is not { AutoAdmit: true, ReplaceDeadVoters: true } && host.Groups.Any(group => group.HasVote))
+        if (IsDisposable && options.Value is not { AutoAdmit: true, ReplaceDeadVoters: true }
+            && host.Groups.Any(group => group.HasVote))
             LogVoteCannotMove();
         return Task.CompletedTask;
     }

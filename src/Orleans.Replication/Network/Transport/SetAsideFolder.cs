@@ -112,9 +112,9 @@ internal sealed class SetAsideFolder(string path)
     private string? FindReasonToKeep(IReadOnlyDictionary<string, ReplicaPosition> applied)
     {
         var lines = ReadMark(path).Skip(1).Select(line => line.Split(' ', 2)).ToLookup(line => line[^1], line => line[0]);
-        foreach (var folder in new DirectoryInfo(GroupFolder.GroupsIn(path)).EnumerateDirectories().OrderBy(one => one.Name, StringComparer.Ordinal))
+        var groups = new DirectoryInfo(GroupFolder.GroupsIn(path)).EnumerateDirectories().Select(folder => folder.Name);
+        foreach (var group in groups.Order(StringComparer.Ordinal))
         {
-            var group = folder.Name;
             if (!long.TryParse(lines[group].FirstOrDefault(), NumberStyles.None, CultureInfo.InvariantCulture, out var last))
                 return $"it has the files of '{group}', which the removed silo had not opened";
             if (!applied.TryGetValue(group, out var now))
@@ -124,7 +124,8 @@ internal sealed class SetAsideFolder(string path)
             if (now.Incarnation != ReadIncarnation(path, group))
                 return $"its group '{group}' belongs to another cluster, or to the time before a restore or a recovery";
             if (now.Index <= last)
-                return FormattableString.Invariant($"its group '{group}' ends at log index {last}, and this silo has not passed that");
+                return FormattableString.Invariant(
+                    $"its group '{group}' ends at log index {last}, and this silo has not passed that");
         }
 
         return null;
@@ -132,9 +133,10 @@ internal sealed class SetAsideFolder(string path)
 
     /// <returns>0 for a folder with another kind of name.</returns>
     private static int NumberOf(string folder) =>
-        int.TryParse(Path.GetFileName(folder).AsSpan(Prefix.Length), NumberStyles.None, CultureInfo.InvariantCulture, out var number) ? number : 0;
+        int.TryParse(Path.GetFileName(folder)[Prefix.Length..], CultureInfo.InvariantCulture, out var number) ? number : 0;
 
-    private static string[] ReadMark(string dataDirectory) => IsMarked(dataDirectory) ? File.ReadAllLines(Path.Combine(dataDirectory, Mark)) : [];
+    private static string[] ReadMark(string dataDirectory) =>
+        IsMarked(dataDirectory) ? File.ReadAllLines(Path.Combine(dataDirectory, Mark)) : [];
 
     private static string? ReadIncarnation(string dataDirectory, string group)
     {

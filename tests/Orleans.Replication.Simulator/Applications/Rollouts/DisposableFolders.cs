@@ -12,7 +12,8 @@ internal static class DisposableFolders
     private const string Option = nameof(RaftReplicationOptions.DisposableDataDirectory);
 
     private static readonly PodTemplate Disposable = new() { IsDisposable = true };
-    private static readonly PodTemplate MayFound = Disposable with { Configure = options => options.RequireExistingCluster = false };
+    private static readonly PodTemplate MayFound =
+        Disposable with { Configure = options => options.RequireExistingCluster = false };
 
     [Scenario]
     public static async Task After_the_loss_of_all_disks_new_silos_found_nothing(Simulation sim)
@@ -40,7 +41,8 @@ internal static class DisposableFolders
         await fleet.RequireReadyAsync(removed);
 
         sim.Require(removed.Id != former && fleet.HasMembers(fleet.Pods), "The former silo is still a member.");
-        sim.Require(SetAsideFolder.FindAll(removed.Folder) is [] && await removed.Node.FindAlarmAsync("set-aside") is null, "Files stay.");
+        sim.Require(SetAsideFolder.FindAll(removed.Folder) is [], "The former files stay.");
+        sim.Require(await removed.Node.FindAlarmAsync("set-aside") is null, "It has an alarm.");
         sim.Require(!sim.Warnings.Exists(warning => warning.Contains("set-aside", StringComparison.Ordinal)), "It has warned.");
         await fleet.RequireDataAsync();
     }
@@ -58,7 +60,8 @@ internal static class DisposableFolders
         await LoseOthersAsync(fleet, removed);
         removed.Start();
         await sim.Delay(Seconds(30));
-        sim.Require(!removed.Node.IsServing && WaitsFor(removed).Contains("set-aside-1", StringComparison.Ordinal), WaitsFor(removed));
+        sim.Require(!removed.Node.IsServing, "The silo serves.");
+        sim.Require(WaitsFor(removed).Contains("set-aside-1", StringComparison.Ordinal), WaitsFor(removed));
         sim.Require(removed.Read(services => services.GetRequiredService<SetAsideWatch>().Problem) is not null, "It has no alarm.");
 
         removed.Kill();
@@ -110,7 +113,8 @@ internal static class DisposableFolders
         var refused = fleet.Add(Disposable).Node;
 
         sim.Require(await sim.UntilAsync(Seconds(60), () => refused.LastExit is not null), "The silo has started.");
-        sim.Require(refused.LastExit!.Contains($"{Option} is set, but the cluster has the shard set", StringComparison.Ordinal), refused.LastExit);
+        var error = refused.LastExit!;
+        sim.Require(error.Contains($"{Option} is set, but the cluster has the shard set", StringComparison.Ordinal), error);
         await fleet.RequireDataAsync();
     }
 
@@ -124,7 +128,8 @@ internal static class DisposableFolders
         fleet.Sim.Require(SetAsideFolder.FindAll(pod.Folder).Count == 1, alarm);
     }
 
-    private static string WaitsFor(Pod pod) => pod.Read(services => services.GetRequiredService<SiloDiscovery>().WaitsFor) ?? "It does not wait.";
+    private static string WaitsFor(Pod pod) =>
+        pod.Read(services => services.GetRequiredService<SiloDiscovery>().WaitsFor) ?? "It does not wait.";
 
     /// <returns>A former voter that has left at its stop, and still has its disk.</returns>
     private static async Task<(Fleet Fleet, Pod Removed)> RemoveOneAsync(Simulation sim, int voters)

@@ -79,7 +79,8 @@ internal sealed class Fleet
         return added;
     }
 
-    public Task RequireReadyAsync(params IEnumerable<Pod> pods) => Deployment.WaitForAsync([.. pods.Select(pod => pod.Node)], "ready");
+    public Task RequireReadyAsync(params IEnumerable<Pod> pods) =>
+        Deployment.WaitForAsync([.. pods.Select(pod => pod.Node)], "ready");
 
     /// <summary>Stops silos that still run, at the same time, and discards each disk when its process has ended.</summary>
     public Task DeleteAsync(params IEnumerable<Pod> pods) => Task.WhenAll(pods.ToList().Select(async pod =>
@@ -103,7 +104,8 @@ internal sealed class Fleet
 
     /// <summary>True if exactly these silos vote, in each group.</summary>
     public bool HasVoters(params IEnumerable<Pod> pods) => Groups.All(group => MembersOf(group)
-        .Where(member => member.Role == RaftMemberRole.Voter).Select(member => member.Id).ToHashSet().SetEquals(pods.Select(pod => pod.Id)));
+        .Where(member => member.Role == RaftMemberRole.Voter).Select(member => member.Id).ToHashSet()
+        .SetEquals(pods.Select(pod => pod.Id)));
 
     /// <summary>True if exactly these silos are members, of each group.</summary>
     public bool HasMembers(params IEnumerable<Pod> pods) =>

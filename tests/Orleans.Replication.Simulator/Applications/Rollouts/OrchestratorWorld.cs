@@ -65,7 +65,8 @@ internal sealed class OrchestratorWorld(Fleet fleet, OrchestratorWorld.Disks dis
         new("outage", 2, OutageAsync),
     ];
 
-    private PodTemplate DrawTemplate() => new() { IsDisposable = disks == Disks.Mixed ? Sim.Chance(0.5) : disks != Disks.NoneDisposable };
+    private PodTemplate DrawTemplate() =>
+        new() { IsDisposable = disks == Disks.Mixed ? Sim.Chance(0.5) : disks != Disks.NoneDisposable };
 
     /// <summary>Starts new silos, and then ends as many old ones. With an overlap, the next act begins while they stop.</summary>
     private async Task ReplaceAsync(int count, bool kills)
@@ -85,7 +86,8 @@ internal sealed class OrchestratorWorld(Fleet fleet, OrchestratorWorld.Disks dis
         await EndAsync([.. all.Take(count)], kills: false);
     }
 
-    private Task SurgeAsync(int count) => fleet.RequireReadyAsync([.. Enumerable.Range(0, count).Select(_ => fleet.Add(DrawTemplate()))]);
+    private Task SurgeAsync(int count) =>
+        fleet.RequireReadyAsync([.. Enumerable.Range(0, count).Select(_ => fleet.Add(DrawTemplate()))]);
 
     private async Task EndAsync(List<Pod> old, bool kills)
     {
@@ -109,11 +111,16 @@ internal sealed class OrchestratorWorld(Fleet fleet, OrchestratorWorld.Disks dis
             await Task.WhenAll(_stops);
     }
 
-    /// <summary>A vote may be free for the new build, because an old silo was replaced just before. Then the rollout is undone.</summary>
+    /// <summary>
+    /// A vote may be free for the new build, because an old silo was replaced just before. Then the rollout is undone.
+    /// </summary>
     private async Task FailAsync()
     {
         var failing = fleet.Add(DrawTemplate() with { Startup = Sim.Pick(Startup.Throws, Startup.Hangs) });
-        await Task.WhenAll(Sim.Delay(Seconds(Sim.Between(5, 50))), Sim.Chance(0.7) ? ReplaceAsync(Sim.Dice.Next(1, 3), kills: false) : Task.CompletedTask);
+        var trial = Sim.Delay(Seconds(Sim.Between(5, 50)));
+        if (Sim.Chance(0.7))
+            await ReplaceAsync(Sim.Dice.Next(1, 3), kills: false);
+        await trial;
 
         // A process that has not started ends without a notice.
         if (!await Sim.UntilAsync(Patience.Limit, () => MayKill(failing)))
@@ -161,19 +168,22 @@ internal sealed class OrchestratorWorld(Fleet fleet, OrchestratorWorld.Disks dis
     private async Task ReplaceRemovedAsync(List<Pod> started)
     {
         await Sim.Delay(Seconds(5));
-        var removed = started.FindAll(pod => Fleet.Groups.Any(group => pod.Replica(group) is { Role: RaftRole.Removed, HasLeft: true }
-            || (Raft.Storage.GroupFolder.HasData(pod.Folder, group) && fleet.MembersOf(group) is [_, ..] members
-                && members.All(member => member.Id != pod.Id))));
+        var removed = started.FindAll(pod => Fleet.Groups.Any(group => IsRemoved(pod, group)));
         removed.ForEach(pod => pod.Kill());
         await fleet.DeleteAsync(removed);
         await SurgeAsync(removed.Count);
         await fleet.RequireReadyAsync(fleet.Pods);
     }
 
+    private bool IsRemoved(Pod pod, string group) => pod.Replica(group) is { Role: RaftRole.Removed, HasLeft: true }
+        || (Raft.Storage.GroupFolder.HasData(pod.Folder, group) && fleet.MembersOf(group) is [_, ..] members
+            && members.All(member => member.Id != pod.Id));
+
     /// <summary>A learner counts as a voter here, because the leader may be about to promote it.</summary>
     private bool MayKill(Pod victim) => Fleet.Groups.All(group =>
     {
-        var voters = fleet.MembersOf(group).Where(member => member.Role == RaftMemberRole.Voter).Select(member => member.Id).ToList();
+        var voters = fleet.MembersOf(group).Where(member => member.Role == RaftMemberRole.Voter).Select(member => member.Id)
+            .ToList();
         var staying = voters.Count(voter => fleet.Find(voter) is { Stays: true } pod && pod != victim);
         return staying > voters.Union([victim.Id]).Count() / 2;
     });

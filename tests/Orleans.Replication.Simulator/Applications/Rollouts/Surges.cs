@@ -35,7 +35,8 @@ internal static class Surges
 
         await fleet.RequireDataAsync();
         await RequireSavesAsync(fleet);
-        sim.Require(mode == DiskMode.Default || (fleet.HasVoters(added) && fleet.HasMembers(added)), "Old silos are still members.");
+        if (mode == DiskMode.Disposable)
+            sim.Require(fleet.HasVoters(added) && fleet.HasMembers(added), "Old silos are still members.");
     }
 
     [Scenario]
@@ -109,7 +110,8 @@ internal static class Surges
         await sim.Delay(Seconds(20));
 
         // The first silo has stopped as a voter, so it learns the present ones from the second.
-        var needed = former[0].Read(services => services.GetRequiredKeyedService<Groups.IGroupClient>(ReplicationGroups.Default).Members)!;
+        var needed =
+            former[0].Read(services => services.GetRequiredKeyedService<Groups.IGroupClient>(ReplicationGroups.Default).Members)!;
         sim.Require(needed.StartsWith("2 of the voters", StringComparison.Ordinal), needed);
         sim.Require(later.Exists(pod => needed.Contains($"{pod.Node.Address}/tcp/", StringComparison.Ordinal)), needed);
         fleet.Pods.Except(former).ToList().ForEach(pod => pod.Start());
@@ -221,7 +223,8 @@ internal static class Surges
         var failing = fleet.Add(new() { Startup = Startup.Throws });
         await sim.Delay(2 * SiloLifetime.StartPatience);
 
-        sim.Require(fleet.MembersOf().Any(member => member.Id == failing.Id && member.Role == RaftMemberRole.Learner), "It is no learner.");
+        var role = fleet.MembersOf().FirstOrDefault(member => member.Id == failing.Id)?.Role;
+        sim.Require(role == RaftMemberRole.Learner, $"Its role is '{role}'.");
         await fleet.RequireDataAsync();
     }
 
@@ -232,7 +235,8 @@ internal static class Surges
 
         var waiting = fleet.Add(new() { Startup = Startup.WaitsForVote });
 
-        sim.Require(await sim.UntilAsync(1.5 * SiloLifetime.StartPatience, () => waiting.Node.IsServing), "The start does not end.");
+        sim.Require(
+            await sim.UntilAsync(1.5 * SiloLifetime.StartPatience, () => waiting.Node.IsServing), "The start does not end.");
     }
 
     [Scenario]
@@ -282,7 +286,8 @@ internal static class Surges
 
     /// <summary>Makes changes that the grains save only at their deactivation.</summary>
     private static async Task ChangeAsync(Fleet fleet) => fleet.Sim.Require(
-        await fleet.Deployment.TryCallAsync(services => Task.WhenAll(Savers(services).Select(grain => grain.Change(both: false)))) is null,
+        await fleet.Deployment.TryCallAsync(
+            services => Task.WhenAll(Savers(services).Select(grain => grain.Change(both: false)))) is null,
         "The grains do not answer.");
 
     private static async Task RequireSavesAsync(Fleet fleet)

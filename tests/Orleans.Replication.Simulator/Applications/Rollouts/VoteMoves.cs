@@ -4,7 +4,9 @@ using Orleans.Replication.Raft.Adapter;
 
 namespace Orleans.Replication.Simulator.Applications;
 
-/// <summary>Checks each change of the voters of a <see cref="Fleet"/>, when its leader appends it. The hook only observes.</summary>
+/// <summary>
+/// Checks each change of the voters of a <see cref="Fleet"/>, when its leader appends it. The hook only observes.
+/// </summary>
 internal sealed class VoteMoves(Fleet fleet)
 {
     public const string PromotionFirst = "SAFETY 39: a stopping voter is demoted only after a promotion";

@@ -97,7 +97,8 @@ public sealed class SetAsideFolderTests : IDisposable
         if (doubt == "a group that was not open")
             CreateGroup(former, "orders", Cluster);
         else
-            File.WriteAllText(Path.Combine(former, doubt == "a damaged mark" ? "removed" : "groups/default/members"), "x\ny default");
+            File.WriteAllText(
+                Path.Combine(former, doubt == "a damaged mark" ? "removed" : "groups/default/members"), "x\ny default");
 
         Assert.NotNull(TryDelete(new(Cluster, LastIndex + 1)));
 
@@ -112,8 +113,12 @@ public sealed class SetAsideFolderTests : IDisposable
     private static void CreateGroup(string data, string group, string incarnation)
     {
         var folder = Directory.CreateDirectory(GroupFolder.PathOf(data, group)).FullName;
-        new MembersFile(MembersFile.FormatVersion, "shop", group, "silo", [], Admitted: true) { Folder = "disk", Incarnation = incarnation }
-            .Write(Path.Combine(folder, "members"));
+        var members = new MembersFile(MembersFile.FormatVersion, "shop", group, "silo", [], Admitted: true)
+        {
+            Folder = "disk",
+            Incarnation = incarnation,
+        };
+        members.Write(Path.Combine(folder, "members"));
     }
 
     private void CreateRemovedSilo(string key)
@@ -125,7 +130,8 @@ public sealed class SetAsideFolderTests : IDisposable
     }
 
     private void Start(bool isDisposable = true) =>
-        SetAsideFolder.CreateIfRemoved(new RaftReplicationOptions { DataDirectory = _folder.Path, DisposableDataDirectory = isDisposable });
+        SetAsideFolder.CreateIfRemoved(
+            new RaftReplicationOptions { DataDirectory = _folder.Path, DisposableDataDirectory = isDisposable });
 
     private string? TryDelete(ReplicaPosition position) => SetAsideFolder.FindAll(_folder.Path).Single()
         .TryDelete(new Dictionary<string, ReplicaPosition> { [ReplicationGroups.Default] = position });
