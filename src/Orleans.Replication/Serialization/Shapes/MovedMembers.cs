@@ -7,10 +7,10 @@ namespace Orleans.Replication.Serialization.Shapes;
 /// <summary>How sure a <see cref="Misreading"/> is. The surest one comes last.</summary>
 internal enum Certainty
 {
-    /// <summary>Only a name suggests it. It is a warning, also with <see cref="Strictness"/>.</summary>
+    /// <summary>Only a name suggests it. It is a warning, also with <see cref="Classes.Strictness"/>.</summary>
     Hint,
 
-    /// <summary>A right program can look the same. <see cref="Strictness"/> decides.</summary>
+    /// <summary>A right program can look the same. <see cref="Classes.Strictness"/> decides.</summary>
     Doubt,
 
     /// <summary>The read is refused.</summary>
