@@ -1,4 +1,6 @@
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Options;
+using Orleans.Configuration;
 using Orleans.Placement;
 using Orleans.TestingHost;
 
@@ -47,6 +49,20 @@ public sealed class GrainDirectoryTests
         await cluster.DeployAsync(Cancelled);
 
         Assert.True(await cluster.Client.GetGrain<IGateGrain>(0).Token() > 0);
+    }
+
+    /// <summary>With a setting of zero, a silo that was just called would stop a second later.</summary>
+    [Fact]
+    public async Task A_silo_of_a_test_cluster_does_not_wait_for_forwarded_calls()
+    {
+        var builder = CreateBuilder().KeepGrainDirectory();
+        builder.Options.InitialSilosCount = 1;
+        await using var cluster = builder.Build();
+        await cluster.DeployAsync(Cancelled);
+
+        var options = cluster.Silos[0].ServiceProvider.GetRequiredService<IOptions<SiloMessagingOptions>>().Value;
+
+        Assert.Equal(TimeSpan.FromTicks(1), options.WaitForMessageToBeQueuedForOutboundTime);
     }
 
     private static InProcessTestClusterBuilder CreateBuilder()

@@ -20,6 +20,9 @@ internal static class TestSetup
 
         // With Orleans' connections in memory, no silo listens on its port. So running silos would count as lost.
         services.PostConfigure<RaftClusteringOptions>(options => options.VoteAgainstLostProcesses = false);
+
+        // Any value but zero replaces the wait of a stopping silo for the calls that it has forwarded.
+        services.ConfigureFirst<SiloMessagingOptions>(options => options.WaitForMessageToBeQueuedForOutboundTime = TimeSpan.FromTicks(1));
         services.Decorate<IHost>((_, host) => new TestSiloHost(host, group));
         services.Decorate<ISiloTransport>((provider, transport) =>
         {

@@ -77,6 +77,7 @@ internal static class Breaks
         .. PointBreaks.All,
         .. BatchBreaks.All,
         .. ActivationBreaks.All,
+        .. StoppingCallBreaks.All,
         .. ContractBreaks.All,
         .. RolloutBreaks.All,
         new("an unknown outcome is a refusal", typeof(PendingCommand), nameof(PendingCommand.InDoubt), nameof(Zero)),

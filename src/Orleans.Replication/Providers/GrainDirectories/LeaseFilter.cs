@@ -6,12 +6,14 @@ namespace Orleans.Replication.Providers.GrainDirectories;
 /// Without a valid lease, the <see cref="LeasedActivations"/> start no call and return no result (SAFETY 16). Orleans
 /// passes the ticks of timers and reminders through call filters too.
 /// </summary>
-internal sealed class LeaseFilter(LeasedActivations activations, SiloLease lease) : IIncomingGrainCallFilter
+/// <param name="forwarded">Is notified of each call. A filter of its own would make all calls slower.</param>
+internal sealed class LeaseFilter(LeasedActivations activations, SiloLease lease, ForwardedCalls forwarded) : IIncomingGrainCallFilter
 {
     /// <inheritdoc/>
     /// <remarks>Runs for each call on this silo. With a valid lease, a call that completes at once allocates nothing.</remarks>
     public Task Invoke(IIncomingGrainCallContext context)
     {
+        forwarded.OnCall(context);
         if (!activations.AllMayWork && Find(context) is { } waiting)
             return StartLaterAsync(context, waiting);
         var running = context.Invoke();

@@ -5,7 +5,6 @@ using Orleans.Configuration;
 using Orleans.Replication.Internals;
 using Orleans.Replication.Lifecycle;
 using Orleans.Runtime;
-using Orleans.Runtime.GrainDirectory;
 
 namespace Orleans.Replication.Providers.GrainDirectories;
 
@@ -34,13 +33,11 @@ internal static class LeaseHosting
         services.AddSingleton<DirectoryLeases>();
         services.Replace(ServiceDescriptor.Singleton(LeaseRouting.CreateResolver));
 
-        // Orleans would create the same cache, but keep it to itself.
-        services.TryAddSingleton(provider =>
-        {
-            var options = provider.GetRequiredService<IOptions<GrainDirectoryOptions>>().Value;
-            return GrainDirectoryCacheFactory.CreateGrainDirectoryCache(
-                provider, new() { CacheSize = options.CacheSize, MaximumCacheTTL = options.MaximumCacheTTL });
-        });
+        // A cache of the application wins. Without one, Orleans would create its own, and keep it to itself.
+        services.TryAddSingleton(StoppingSiloCache.Create);
+        services.TryAddSingleton<LocalActivations>();
+        services.AddSingleton<ForwardedCalls>();
+        services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(provider => provider.GetRequiredService<ForwardedCalls>());
     }
 
     private sealed class Validator(IOptions<RaftReplicationOptions> options, InternalParts parts) : IConfigurationValidator
