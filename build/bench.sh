@@ -24,8 +24,13 @@
 #     ... [--callers N...] [--rounds N] [--seconds N] [--warm-up-seconds N]
 #   build/bench.sh shards [--quick] [--json FILE]         the same grain storage write on a set of 16 shards beside one group, on the same three silos
 #   build/bench.sh kommander [--quick] [--json FILE]      16 Raft groups without Orleans beside 16 partitions of Kommander (NuGet): proposals of 256 bytes, and the start
-#   build/bench.sh clustering [--rounds N] [--json FILE]  three silos with the membership table in their Raft group beside the same in PostgreSQL: cold start, rolling
-#                                                         restart under load, kill -9 (needs PostgreSQL: apt-get install postgresql; --postgres-programs DIR)
+#   build/bench.sh day [--rounds N] [--json FILE]         the failed and the slow calls of a shop, and the warnings of its silos, while they are deployed, crash or
+#                                                         vanish; beside Redis with Orleans' directory and with a Redis directory. About 30 minutes
+#     ... --events Steady Deploy SlowStop Crash Outage Vanish Pause NewDisk Cold [--repeat N]
+#     ... --sides Raft RaftDefault Redis RedisDirectory Postgres [--postgres-programs DIR]
+#     ... [--stored N] [--active N] [--reminders N] [--rate N]
+#   build/bench.sh against COMMIT day ...                 the same, but only with the library of that commit
+#   build/bench.sh clustering ...                         day, with other defaults: a cold start, a rolling restart and a kill, beside clustering on PostgreSQL
 #   build/bench.sh recovery [--megabytes N]               a silo that loses its disk gets a state of 500 MB back, and the writes meanwhile
 #     ... --missed-megabytes N --heap-megabytes N         also counts the snapshots after an absence; limits the heap of the silos
 #     ... --round-trip-ms 80                              a standby behind a link that delays packets, beside plain TCP (needs Linux and root)
@@ -73,24 +78,40 @@ root="$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)"
 project="$root/tests/Orleans.Replication.Benchmarks"
 command=storage
 case "${1:-}" in
-  storage | hot | against | shards | kommander | clustering | recovery | restart | start | state-sizes | growth | indexes | churn | reads | calls | leases | directory | streams | dashboard | write-cost | overload | groups | data | points | transports | frames | json) command="$1"; shift ;;
+  storage | hot | against | shards | kommander | day | clustering | recovery | restart | start | state-sizes | growth | indexes | churn | reads | calls | leases | directory | streams | dashboard | write-cost | overload | groups | data | points | transports | frames | json) command="$1"; shift ;;
 esac
+
+# use_shop FOLDER: builds the application of 'day'.
+use_shop() {
+  dotnet build "$1" -c Release -v q --nologo >&2
+  arguments=(--work "$root/artifacts/$command" --shop "$1/bin/Release/net10.0/Orleans.Replication.Benchmarks.Shop.dll")
+}
 
 arguments=()
 case "$command" in
   # The data lies beside the code and not in /tmp, which may be a memory disk: a write has to pay for its flush.
-  storage | hot | clustering | recovery | restart | start | state-sizes | growth | indexes | churn | reads | calls | leases | directory | streams | dashboard | write-cost | overload | groups | data | points) arguments=(--work "$root/artifacts/$command") ;;
+  storage | hot | recovery | restart | start | state-sizes | growth | indexes | churn | reads | calls | leases | directory | streams | dashboard | write-cost | overload | groups | data | points) arguments=(--work "$root/artifacts/$command") ;;
+  day | clustering) use_shop "$project/Shop" ;;
   shards) arguments=(--work "$root/artifacts/shards" --callers 16 64 256 --shards 16) command=storage ;;
   against)
     commit="$(git -C "$root" rev-parse --verify --short "${1:?usage: build/bench.sh against COMMIT}^{commit}")"
     shift
     other="$root/artifacts/commits/$commit"
     [ -d "$other" ] || { mkdir -p "$other" && git -C "$root" archive "$commit" | tar -x -C "$other"; }
-    other="$other/tests/Orleans.Replication.Benchmarks"
-    dotnet build "$other" -c Release -v q --nologo -p:RunAnalyzers=false >&2
-    arguments=(--work "$root/artifacts/against" --against "$other/bin/Release/net10.0/Orleans.Replication.Benchmarks.dll")
-    command=storage
-    case "${1:-}" in data | indexes) command="$1"; shift ;; esac
+    if [ "${1:-}" = day ]; then
+      command=day
+      shift
+      # The shop of this checkout, at the same depth in the sources of that commit.
+      mkdir -p "$other/tests/day/Shop"
+      cp -p "$project"/Shop/*.cs* "$other/tests/day/Shop"
+      use_shop "$other/tests/day/Shop"
+    else
+      other="$other/tests/Orleans.Replication.Benchmarks"
+      dotnet build "$other" -c Release -v q --nologo -p:RunAnalyzers=false >&2
+      arguments=(--work "$root/artifacts/against" --against "$other/bin/Release/net10.0/Orleans.Replication.Benchmarks.dll")
+      command=storage
+      case "${1:-}" in data | indexes) command="$1"; shift ;; esac
+    fi
     ;;
   kommander)
     dotnet build "$project/Kommander" -c Release -v q --nologo >&2

@@ -1,9 +1,9 @@
 using System.CommandLine;
 using Orleans.Replication.Benchmarks.Calls;
 using Orleans.Replication.Benchmarks.Churn;
-using Orleans.Replication.Benchmarks.Clustering;
 using Orleans.Replication.Benchmarks.Dashboard;
 using Orleans.Replication.Benchmarks.Data;
+using Orleans.Replication.Benchmarks.Day;
 using Orleans.Replication.Benchmarks.Frames;
 using Orleans.Replication.Benchmarks.Groups;
 using Orleans.Replication.Benchmarks.Growth;
@@ -24,8 +24,8 @@ return await new RootCommand("Measures Orleans.Replication.")
 {
     new StorageCommand(),
     new HotCommand(),
-    new ClusteringCommand(),
-    new ServeClusteringCommand(),
+    DayCommand.Day(),
+    DayCommand.Clustering(),
     new TransportsCommand(),
     new ServeTransportsCommand(),
     new FramesCommand(),
