@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Applies samples/Containers/kubernetes.yaml to a real API server with its controllers, and runs rollout.sh there.
+# Then it rolls out deployment.yaml.
 # Called by build/platforms.sh. No container runs: this script plays the nodes, and the answers of the tool.
 set -euo pipefail
 sample=$PWD/samples/Containers
@@ -86,7 +87,7 @@ kubectl config set-context test --cluster test --user test
 kubectl config use-context test
 await kubectl get namespace default
 kube-controller-manager --kubeconfig config --leader-elect=false --secure-port 0 \
-  --controllers statefulset,disruption,serviceaccount &> controllers.log &
+  --controllers statefulset,deployment,replicaset,disruption,serviceaccount &> controllers.log &
 await kubectl get serviceaccount default
 kube-apiserver --version
 
@@ -156,3 +157,33 @@ for image in crashes hangs; do
   rollout 60
   [ "$(stops)" = 3 ] && [ "$(get shop-2 '{.spec.containers[0].image}')" = "after-$image" ] || fail "a pod was not replaced"
 done
+
+echo "== The Deployment is accepted too, with its strategy, probe, grace period and option."
+kubectl delete statefulset/shop
+kubectl delete pods --all
+kubectl delete pdb/shop
+kubectl apply --validate=strict --warnings-as-errors --filename "$sample/deployment.yaml"
+deployment() { kubectl get deployment/shop --output "jsonpath=$1"; }
+expect() { [ "$(deployment "$1")" = "$2" ] || fail "the Deployment has $1 = $(deployment "$1"), and not $2"; }
+container='.spec.template.spec.containers[0]'
+expect '{.spec.strategy.type} {.spec.strategy.rollingUpdate.maxUnavailable} {.spec.minReadySeconds}' 'RollingUpdate 0 30'
+expect "{$container.readinessProbe.httpGet.path}" /health/ready
+expect '{.spec.template.spec.terminationGracePeriodSeconds}' 45
+expect "{$container.env[?(@.name=='Orleans__Replication__DisposableDataDirectory')].value}" true
+kubectl rollout status deployment/shop --timeout 120s
+
+echo "== The Deployment stops no silo for a release that does not get ready."
+: > history
+kubectl set image deployment/shop silo=hangs
+await sh -c 'kubectl get pods --output "jsonpath={.items[*].status.containerStatuses[0].ready}" | grep false'
+if kubectl rollout status deployment/shop --timeout 5s || [ "$(stops)" != 0 ]; then fail "the bad release has stopped a silo"; fi
+kubectl rollout undo deployment/shop
+kubectl rollout status deployment/shop --timeout 120s
+await sh -c '[ "$(kubectl get pods --no-headers | wc -l)" = 3 ]'
+
+echo "== The Deployment stops each silo only after a new one is ready."
+: > history
+kubectl set env deployment/shop Orleans__Replication__RequireExistingCluster=true
+kubectl rollout status deployment/shop --timeout 120s
+await sh -c '[ "$(grep --count ^stopped history)" = 3 ]'
+awk '{ spares += $1 == "started" ? 1 : -1 } spares < 0 { exit 1 }' history || fail "a silo has stopped without a spare"

@@ -75,6 +75,33 @@ public sealed partial class RecipeTests
         Assert.Contains($":-{Options([]).DataDirectory}}}", Read("rollout.sh"), StringComparison.Ordinal);
     }
 
+    /// <summary>build/platforms.sh rolls it out.</summary>
+    [Fact]
+    public void The_deployment_starts_new_silos_first_and_they_hand_over_their_votes()
+    {
+        var objects = KubernetesYaml.LoadAllFromString(Read("deployment.yaml"), strict: true);
+        var deployment = objects.OfType<V1Deployment>().Single().Spec;
+        var pod = deployment.Template.Spec;
+        var silo = pod.Containers.Single();
+        var name = objects.OfType<V1Service>().Single(service => service.Spec.PublishNotReadyAddresses == true);
+        var options = Options(silo.Env.ToDictionary(variable => variable.Name, variable => variable.Value ?? "a-value"));
+
+        Assert.Equal("0", deployment.Strategy.RollingUpdate.MaxUnavailable.Value);
+        Assert.True(options.DisposableDataDirectory);
+        Assert.False(options.RequireExistingCluster, "The first start must found the cluster.");
+        Assert.Equal(deployment.Replicas, options.Voters);
+        Assert.Equal([$"{name.Metadata.Name}:{name.Spec.Ports.Single().Port}"], options.Discovery);
+        Assert.Equal(deployment.Template.Metadata.Labels, name.Spec.Selector);
+        Assert.Equal(Container.ReadinessProbe.HttpGet.Path, silo.ReadinessProbe.HttpGet.Path);
+        Assert.Equal(ExposedPorts(), silo.Ports.Select(port => port.ContainerPort));
+        Assert.True(pod.TerminationGracePeriodSeconds > new HostOptions().ShutdownTimeout.TotalSeconds + silo.Lifecycle.PreStop.Sleep.Seconds);
+        Assert.NotNull(VolumeAt(options.DataDirectory).EmptyDir);
+        Assert.NotNull(VolumeAt(options.Backups.Folder).PersistentVolumeClaim);
+
+        V1Volume VolumeAt(string? path) =>
+            pod.Volumes.Single(volume => volume.Name == silo.VolumeMounts.Single(mount => mount.MountPath == path).Name);
+    }
+
     [Fact]
     public void The_job_runs_the_script_for_the_stateful_set_with_its_own_account()
     {
