@@ -87,6 +87,7 @@ spec:
           env:
             - { name: Orleans__Replication__Discovery, value: "shop-silos:4001" }
             - { name: Orleans__Replication__Voters, value: "3" }
+            - { name: Orleans__Replication__RequireExistingCluster, value: "false" } # "true" after the first start.
             - { name: Orleans__Replication__Backups__Folder, value: /backups } # backups
             - { name: Orleans__Replication__Backups__PointEvery, value: 1min }
             - name: Orleans__Replication__Zone # Kubernetes 1.35 copies this label from the node. Empty without it.

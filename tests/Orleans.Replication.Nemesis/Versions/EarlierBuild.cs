@@ -21,6 +21,9 @@ internal sealed class EarlierBuild(string folder)
     /// <summary>The last release without batched operations.</summary>
     public const string OfVersion6 = "f860a88";
 
+    /// <summary>The last release whose silos do not announce their stop.</summary>
+    public const string WithoutStopNotices = "74a51d3";
+
     private const int NoSuchCommit = 3;
 
     private static readonly string Root = Path.GetFullPath(Path.Combine(AppContext.BaseDirectory, "..", "..", "..", "..", ".."));

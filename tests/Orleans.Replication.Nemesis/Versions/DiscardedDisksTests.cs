@@ -1,0 +1,141 @@
+using Orleans.Replication.Docs.Tests;
+using Orleans.Replication.Nemesis.Processes;
+using Orleans.Replication.Nemesis.Tool;
+using Orleans.Replication.Nemesis.Workloads;
+
+namespace Orleans.Replication.Nemesis.Versions;
+
+/// <summary>Silos that do not announce their stop are replaced under load, and their disks are deleted.</summary>
+[Trait(Procedure.Trait, "operate/old-versions.md#discarded-disks-and-silos-of-070")]
+public sealed class DiscardedDisksTests : IAsyncDisposable
+{
+    private const string Token = "what the operators of this test share";
+    private const int Voters = 3;
+
+    private readonly string _folder = Directory.CreateTempSubdirectory("orleans-replication-discarded-").FullName;
+    private readonly int[][] _ports = [.. FreePorts.Take(4 * ((2 * Voters) + 1)).Chunk(4)];
+    private readonly List<KeyValueSilo> _all = [];
+    private readonly CurrentSilos _serving = new();
+    private readonly UniqueWrites _writes = new("discarded");
+
+    private static CancellationToken Cancelled => TestContext.Current.CancellationToken;
+
+    [Fact]
+    public async Task The_old_silos_are_removed_one_by_one_and_the_next_rollout_needs_no_operator()
+    {
+        var earlier = await EarlierBuild.GetAsync(EarlierBuild.WithoutStopNotices, Cancelled);
+        var steps = Procedure.Steps[TestContext.Current.Test!.Traits[Procedure.Trait].Single()].ToList();
+        var old = await AddAsync(Voters, earlier.KeyValue);
+        using var stop = CancellationTokenSource.CreateLinkedTokenSource(Cancelled);
+        var load = _writes.RunAsync(_serving, writers: 2, stop.Token);
+        await WaitForWritesAsync();
+
+        var upgraded = await AddAsync(Voters, KeyValueSilo.CurrentBuild);
+        foreach (var silo in old)
+        {
+            foreach (var step in steps)
+                await RunAsync(step, silo, at: upgraded[0]);
+            await DiscardAsync(silo);
+        }
+
+        await AssertOnlyMembersAsync(upgraded);
+        var next = await AddAsync(1, KeyValueSilo.CurrentBuild);
+        await DiscardAsync(upgraded[0]);
+        await AssertOnlyMembersAsync([.. upgraded[1..], .. next]);
+        await stop.CancelAsync();
+        await load;
+        Assert.Empty(await _writes.FindLostAsync(_serving, Cancelled));
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        foreach (var silo in _all)
+            await silo.DisposeAsync();
+        if (TestContext.Current.TestState?.Result == TestResult.Failed)
+            await Console.Out.WriteLineAsync($"The data and the logs are in {_folder}.");
+        else
+            Directory.Delete(_folder, recursive: true);
+    }
+
+    private Task WaitForWritesAsync() => _writes.WaitForAsync(_writes.AcknowledgedCount + 20, Cancelled);
+
+    private Task<string> PeerOfAsync(KeyValueSilo silo) => Keygen.RunAsync(Path.Combine(_folder, silo.Name), Cancelled);
+
+    /// <summary>Repeats a command after a refusal, or the request for a retry, which an election can cause.</summary>
+    private async Task RunAsync(Step step, KeyValueSilo old, KeyValueSilo at)
+    {
+        var line = string.Join(' ', step.Fill(("OLD", await PeerOfAsync(old))));
+        await Eventually.HoldsAsync(
+            async _ =>
+            {
+                var run = await ToolRun.InShellAsync(line, _folder, at.Address, Token);
+                TestContext.Current.TestOutputHelper!.WriteLine($"$ {line}\n{run.Output}{run.Errors}");
+                return run.ExitCode is not (1 or 4) && run.Done().ExitCode == 0;
+            },
+            $"the success of {line}",
+            Cancelled,
+            Eventually.StartLimit);
+    }
+
+    /// <summary>Stops a silo, unless its removal has done that, and deletes its disk.</summary>
+    private async Task DiscardAsync(KeyValueSilo silo)
+    {
+        _serving.Remove(silo);
+        if (silo.Program == KeyValueSilo.CurrentBuild)
+            silo.Terminate();
+        await Eventually.HoldsAsync(() => !silo.IsRunning, $"{silo} to end", Cancelled);
+        Directory.Delete(Path.Combine(_folder, silo.Name), recursive: true);
+        await WaitForWritesAsync();
+    }
+
+    private async Task AssertOnlyMembersAsync(KeyValueSilo[] silos)
+    {
+        var peers = (await Task.WhenAll(silos.Select(PeerOfAsync))).ToHashSet();
+        await Eventually.PollAsync(
+            async token => await silos[0].Client.GetStatusAsync(token) is { } status && peers.SetEquals(status.Voters),
+            $"{string.Join(", ", silos.AsEnumerable())} to be the voters",
+            Cancelled);
+        var members = (await ToolRun.StartAsync(Token, ["members", "--at", silos[0].Address])).Done().Output;
+        Assert.DoesNotContain("learner", members, StringComparison.OrdinalIgnoreCase);
+    }
+
+    /// <summary>Starts silos, and waits until they are ready. Those of this build have the options for discarded disks.</summary>
+    private async Task<KeyValueSilo[]> AddAsync(int count, string program)
+    {
+        var names = _ports.Take(_all.Count + count).Select(ports => $"127.0.0.1:{ports[3]}");
+        var settings = new Dictionary<string, string>
+        {
+            ["Orleans__Replication__Discovery"] = string.Join(',', names),
+            ["Orleans__Replication__ClusterSecret"] = "what the silos of this test share",
+            ["Orleans__Replication__AdminToken"] = Token,
+        };
+        if (program == KeyValueSilo.CurrentBuild)
+        {
+            settings["Orleans__Replication__DisposableDataDirectory"] = "true";
+            settings["Orleans__Replication__RequireExistingCluster"] = "true";
+        }
+
+        KeyValueSilo[] added = [.. Enumerable.Range(_all.Count, count).Select(index => Create(index, program, settings))];
+        _all.AddRange(added);
+        await Task.WhenAll(added.Select(silo => silo.StartAsync()));
+        await KeyValueCluster.WaitUntilReadyAsync(added, Cancelled);
+        Array.ForEach(added, _serving.Add);
+        return added;
+    }
+
+    private KeyValueSilo Create(int index, string program, Dictionary<string, string> settings)
+    {
+        var name = $"silo{index}";
+        var ports = _ports[index];
+        string[] arguments =
+        [
+            "--data", Path.Combine(_folder, name), "--silo-port", $"{ports[0]}", "--gateway-port", $"{ports[1]}", "--http", $"{ports[2]}",
+            "--listen", $"/ip4/127.0.0.1/tcp/{ports[3]}",
+        ];
+        return new KeyValueSilo(name, "", arguments, ports[2], Path.Combine(_folder, $"{name}.log"), settings)
+        {
+            Program = program,
+            Address = $"127.0.0.1:{ports[3]}",
+        };
+    }
+}
