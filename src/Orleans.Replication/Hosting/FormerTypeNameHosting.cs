@@ -12,8 +12,8 @@ public static partial class RaftReplicationExtensions
     /// <param name="builder">The silo.</param>
     /// <param name="formerName">
     /// The former <see cref="Type.FullName"/>, without the assembly: <c>Shop.Basket</c>, <c>Shop.Basket+Item</c> or
-    /// <c>Shop.Box`1</c>. While a class has this name, the name means that class. Naming that class
-    /// itself confirms that no record remains of another class that had the name before.
+    /// <c>Shop.Box`1</c>. While a class has this name, the name means that class wherever it fits the declared
+    /// type. Naming that class itself confirms that no record remains of another class that had the name before.
     /// </param>
     /// <param name="type">The class today; for a generic class, its definition, such as <c>typeof(Box&lt;&gt;)</c>.</param>
     /// <exception cref="ArgumentException">The name is not the full name of a class, or the type has arguments.</exception>

@@ -1,9 +1,6 @@
 using System.Collections.Concurrent;
 using System.Reflection;
 using System.Reflection.Metadata;
-using Newtonsoft.Json;
-using Newtonsoft.Json.Linq;
-using Newtonsoft.Json.Serialization;
 
 namespace Orleans.Replication.Serialization.TypeNames;
 
@@ -14,7 +11,6 @@ namespace Orleans.Replication.Serialization.TypeNames;
 /// </summary>
 internal sealed class DeclaredTypes
 {
-    private static readonly DefaultContractResolver Contracts = new();
     private static readonly ConcurrentDictionary<Type, bool> Candidates = new();
 
     private readonly IReadOnlySet<string> _unknown;
@@ -32,15 +28,9 @@ internal sealed class DeclaredTypes
     public static Dictionary<string, Type> Find(string json, Type expected, IReadOnlySet<string> unknown, Func<TypeName, Type?> find)
     {
         var search = new DeclaredTypes(unknown, find);
-        try
-        {
-            using var reader = new JsonTextReader(new StringReader(json)) { DateParseHandling = DateParseHandling.None };
-            search.Visit(JToken.Load(reader), expected);
-        }
-        catch (JsonException)
-        {
+        var places = new RecordPlaces(search.Choose, type => search._unfit.Add(DefinitionOf(type)));
+        if (places.Visit(json, expected) is null)
             return [];
-        }
 
         // Two stored classes cannot both be the former name of one class.
         return search._found.GroupBy(pair => pair.Value).Where(names => names.Count() == 1 && !search._unfit.Contains(names.Key))
@@ -69,41 +59,10 @@ internal sealed class DeclaredTypes
         }
     }
 
-    private void Visit(JToken token, Type? declared)
+    private Type? Choose(RecordPlaces.Place place)
     {
-        if (token is not JContainer)
-            return;
-        var type = Nullable.GetUnderlyingType(declared ??= typeof(object)) ?? declared;
-        if ((token as JObject)?["$type"] is JValue { Value: string text } && StoredNames.Parse(text) is { } name)
-        {
-            Match(name, type);
-            if (StoredNames.Resolve(name, part => _found.GetValueOrDefault(part.FullName) ?? _find(part)) is not { } stored)
-                return;
-            type = stored;
-        }
-
-        var properties = (token as JObject)?.Properties().Where(property => property.Name is not ("$type" or "$id" or "$ref")) ?? [];
-        switch (Contracts.ResolveContract(type))
-        {
-            case JsonArrayContract list:
-                foreach (var item in (token as JArray ?? token["$values"] as JArray) ?? [])
-                    Visit(item, list.CollectionItemType);
-                break;
-            case JsonDictionaryContract dictionary:
-                foreach (var entry in properties)
-                    Visit(entry.Value, dictionary.DictionaryValueType);
-                break;
-            case JsonObjectContract members:
-                foreach (var property in properties)
-                {
-                    if (members.Properties.GetClosestMatchProperty(property.Name) is { Ignored: false } member)
-                        Visit(property.Value, member.PropertyType);
-                    else
-                        _unfit.Add(DefinitionOf(type));
-                }
-
-                break;
-        }
+        Match(place.Name, place.Declared);
+        return StoredNames.Resolve(place.Name, part => _found.GetValueOrDefault(part.FullName) ?? _find(part));
     }
 
     /// <summary>Pairs the classes in a stored name with those in the declared type.</summary>

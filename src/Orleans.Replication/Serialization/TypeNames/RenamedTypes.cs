@@ -7,6 +7,7 @@ using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Logging;
 using Newtonsoft.Json;
 using Orleans.Replication.Model;
+using Orleans.Replication.Serialization.Classes;
 using Orleans.Replication.Serialization.Shapes;
 using Orleans.Runtime;
 using Orleans.Serialization.Session;
@@ -21,7 +22,8 @@ namespace Orleans.Replication.Serialization.TypeNames;
 /// </summary>
 /// <remarks>
 /// A former name leads to its class through a <see cref="FormerTypeName"/>, an alias with the same text, the
-/// <see cref="AliasHistory"/>, or the <see cref="DeclaredTypes"/>, in this order.
+/// <see cref="AliasHistory"/>, or the <see cref="DeclaredTypes"/>, in this order. If the record still cannot be read,
+/// <see cref="RebindAsync"/> makes one more attempt.
 /// </remarks>
 internal sealed partial class RenamedTypes(IServiceProvider services)
 {
@@ -47,6 +49,8 @@ internal sealed partial class RenamedTypes(IServiceProvider services)
     public bool IsOffline { get; init; }
 
     private AliasHistory History => field ??= services.GetRequiredService<AliasHistory>();
+
+    private MovedTypes Moved => field ??= new(services.GetRequiredService<TypeConverter>());
 
     private TimeProvider Time => SiloTime.Of(services);
 
@@ -78,7 +82,7 @@ internal sealed partial class RenamedTypes(IServiceProvider services)
             return await ReadBinaryAsync(record, read, state, cancellationToken).ConfigureAwait(false);
 
         if (History.Reused.Count > 0)
-            RefuseReused(record.Span);
+            record = ReplaceReused(record, typeof(T));
         if (!HasSeenName(record.Span))
         {
             try
@@ -96,12 +100,23 @@ internal sealed partial class RenamedTypes(IServiceProvider services)
         {
             return await read(Encoding.UTF8.GetBytes(repaired), cancellationToken).ConfigureAwait(false);
         }
-        catch (JsonSerializationException error) when (missing.Count > 0)
+        catch (JsonSerializationException error)
         {
-            throw new InvalidDataException(
-                $"This silo has no class {string.Join(", ", missing.Select(name => $"'{name}'"))}. If it was renamed, call "
-                + $"AddRaftFormerTypeName(\"{missing[0]}\", typeof(NEW CLASS)) on all silos. If it is new, finish the rollout. {error.Message}",
-                error);
+            var rebound = await RebindAsync(repaired, typeof(T), cancellationToken).ConfigureAwait(false);
+            if (rebound == repaired && missing.Count == 0)
+                throw;
+            if (rebound == repaired)
+                throw Lacks(missing, error);
+            repaired = rebound;
+        }
+
+        try
+        {
+            return await read(Encoding.UTF8.GetBytes(repaired), cancellationToken).ConfigureAwait(false);
+        }
+        catch (JsonSerializationException error) when (missing.FindAll(name => Moved.Find(name) is null) is [_, ..] unknown)
+        {
+            throw Lacks(unknown, error);
         }
     }
 
@@ -120,6 +135,11 @@ internal sealed partial class RenamedTypes(IServiceProvider services)
             renamed.Remove(former.Name);
         return renamed.Count > 0 ? new(renamed, FindExisting) : null;
     }
+
+    private static InvalidDataException Lacks(List<string> missing, JsonSerializationException error) => new(
+        $"This silo has no class {string.Join(", ", missing.Select(name => $"'{name}'"))}. If it was renamed, call "
+        + $"AddRaftFormerTypeName(\"{missing[0]}\", typeof(NEW CLASS)) on all silos. If it is new, finish the rollout. {error.Message}",
+        error);
 
     private async ValueTask<T?> ReadBinaryAsync<T>(
         ReadOnlyMemory<byte> record, Reader<T> read, (GrainId Grain, string Name) state,
@@ -142,15 +162,30 @@ internal sealed partial class RenamedTypes(IServiceProvider services)
         return value;
     }
 
-    private void RefuseReused(ReadOnlySpan<byte> record)
+    /// <summary>A reused name means the former class where only that class fits. In any other place, it is refused.</summary>
+    private ReadOnlyMemory<byte> ReplaceReused(ReadOnlyMemory<byte> record, Type expected)
     {
-        var stored = StoredNames.ClassesIn(Encoding.UTF8.GetString(record)).Select(name => name.FullName).ToHashSet();
-        if (History.Reused.FirstOrDefault(reused => stored.Contains(reused.Name)) is ({ } name, var former))
+        var json = Encoding.UTF8.GetString(record.Span);
+        if (FindReused(json).Name is null)
+            return record;
+        json = RecordPlaces.ReplaceUnfit(json, expected, Find, FindFormer);
+        if (FindReused(json) is ({ } name, var former))
         {
             throw new InvalidDataException(
                 $"The record names the class '{name}', but {former} had this name before, so it may mean either. Give the new class "
                 + $"another name. If no record of the former class remains, call AddRaftFormerTypeName(\"{name}\", typeof({name})).");
         }
+
+        return Encoding.UTF8.GetBytes(json);
+
+        Type? FindFormer(TypeName stored) =>
+            History.Reused.Where(reused => reused.Name == stored.FullName).Distinct().ToList() is [var only] ? only.Former : null;
+    }
+
+    private (string? Name, Type Former) FindReused(string json)
+    {
+        var stored = StoredNames.ClassesIn(json).Select(name => name.FullName).ToHashSet();
+        return History.Reused.FirstOrDefault(reused => stored.Contains(reused.Name));
     }
 
     private bool HasSeenName(ReadOnlySpan<byte> record)
@@ -186,6 +221,31 @@ internal sealed partial class RenamedTypes(IServiceProvider services)
         }
 
         return (StoredNames.Replace(json, name => Find(name) ?? declared.GetValueOrDefault(name.FullName)), missing);
+    }
+
+    /// <summary>
+    /// Replaces the names of <see cref="MovedTypes"/>, and the former names that another class still has. Only call it for a
+    /// record that could not be read, so that it changes no other read.
+    /// </summary>
+    private async ValueTask<string> RebindAsync(string json, Type expected, CancellationToken cancellationToken)
+    {
+        // The first visit only collects names. It also loads the assemblies of the declared types.
+        HashSet<string> unfit = [];
+        RecordPlaces.ReplaceUnfit(json, expected, FindAnywhere, Collect);
+        foreach (var name in unfit.Where(name => !_renamed.ContainsKey(name)))
+            await LookUpAsync(name, cancellationToken).ConfigureAwait(false);
+        if (StoredNames.ClassesIn(json).Any(name => Find(name) is null))
+            json = StoredNames.Replace(json, FindAnywhere);
+        return RecordPlaces.ReplaceUnfit(json, expected, Find, name => _renamed.GetValueOrDefault(name.FullName));
+
+        Type? FindAnywhere(TypeName name) => Find(name) ?? Moved.Find(name.FullName);
+
+        Type? Collect(TypeName name)
+        {
+            if (FindAnywhere(name) is { } type && StoredMembers.IsOfApplication(type))
+                unfit.Add(name.FullName);
+            return null;
+        }
     }
 
     /// <summary>Adds the class of a former name to <see cref="_renamed"/>, if there is exactly one.</summary>

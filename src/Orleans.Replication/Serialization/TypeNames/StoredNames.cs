@@ -25,6 +25,16 @@ internal static partial class StoredNames
             : replaced[match.Value] = Parse(match.Value) is { } name && Resolve(name, find) is { } type ? Format(type) : match.Value);
     }
 
+    /// <summary>Replaces single names. Changes nothing if the record does not have exactly these names.</summary>
+    /// <param name="names">Each stored name in the order of the record, with its replacement; null keeps it.</param>
+    public static string ReplaceEach(string json, (string Stored, Type? Now)[] names)
+    {
+        if (!TypeProperty().Matches(json).Select(match => match.Value).SequenceEqual(names.Select(name => name.Stored)))
+            return json;
+        var next = 0;
+        return TypeProperty().Replace(json, match => names[next++].Now is { } type ? Format(type) : match.Value);
+    }
+
     /// <summary>Returns the type with a name; null if one of its classes is not found.</summary>
     public static Type? Resolve(TypeName name, Func<TypeName, Type?> find)
     {

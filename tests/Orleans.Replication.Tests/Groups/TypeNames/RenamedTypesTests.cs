@@ -94,6 +94,19 @@ public sealed class RenamedTypesTests(RenamedTypesTests.Silo silo) : IClassFixtu
         var error = await Assert.ThrowsAsync<UnreadableRecordException>(() => WriteAndReadAsync(new Shelf { Goods = new Pot() }));
         Assert.Contains($"{Here}Jar had this name before", error.Message, StringComparison.Ordinal);
         Assert.IsType<Mug>((await WriteAndReadAsync(new Shelf { Goods = new Mug() })).Goods);
+
+        // Only the former class fits here.
+        Assert.Equal("jam", (await WriteAndReadAsync(new Jar { Label = "jam" }, (Here + "Jar", Here + "Pot"))).Label);
+    }
+
+    [Fact]
+    public async Task A_recorded_alias_is_used_where_the_class_that_has_the_name_today_does_not_fit()
+    {
+        await RecordAsync(Here + nameof(RenamedTypesTests), "Tests.Can");
+
+        var read = await WriteAndReadAsync(new Shelf { Goods = new Can { Grams = 400 } }, (Here + "Can", Here + nameof(RenamedTypesTests)));
+
+        Assert.Equal(400, Assert.IsType<Can>(read.Goods).Grams);
     }
 
     [Fact]
