@@ -16,6 +16,7 @@ namespace Orleans.Replication.Serialization.Builds;
 internal sealed class BuildDifferences
 {
     private readonly TypeLayout[] _caller;
+    private readonly int _callerState;
     private readonly OperationTypes _own;
     private readonly SerializerSessionPool _sessions;
     private readonly Func<Type, WireShape> _shapeOf;
@@ -36,6 +37,7 @@ internal sealed class BuildDifferences
         Func<Type, HashSet<Type>> typesIn)
     {
         (_caller, _own, _sessions, _shapeOf, _typesIn) = (caller.Types, own, sessions, shapeOf, typesIn);
+        _callerState = caller.State;
         HashSet<(int, Type?)> compared = [];
 
         // Each pair of types is compared once. So a type that is both sent and stored must come first as a sent one.
@@ -140,7 +142,7 @@ internal sealed class BuildDifferences
 
         if (own.Type is not { } type || !compared.Add((index, type)))
             return;
-        if (theirs.Sections != own.Sections)
+        if (theirs.Sections != own.Sections && (isSent || !IsPulledUp(index, own)))
         {
             Note($"Its {path} has changed between a class and a record, or has other base classes.", isSent);
             return;
@@ -163,6 +165,16 @@ internal sealed class BuildDifferences
                 _missing[type] = [.. _missing.GetValueOrDefault(type) ?? [], member];
         }
     }
+
+    /// <summary>
+    /// True if one build has moved all members of the state into a new base class. Nothing follows the state in a record, so
+    /// each build reads the other's. That does not hold for a class that is also a member.
+    /// </summary>
+    private bool IsPulledUp(int index, WireShape own) =>
+        index == _callerState && own.Type == _own.State && Math.Abs(_caller[index].Sections - own.Sections) == 1
+        && _caller[index].Members.Length == own.Members.Count
+        && Array.TrueForAll(_caller[index].Members, member => own.Members.GetValueOrDefault(member.Place).Name == member.Name)
+        && !_caller.Where(type => type.Kind == WireKind.Object).SelectMany(type => type.Members).Any(member => member.Type == index);
 
     /// <summary>
     /// True if this build has a member of the caller in another place. For example, a parameter that is inserted into a

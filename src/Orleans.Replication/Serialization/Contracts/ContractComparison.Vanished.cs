@@ -63,9 +63,13 @@ internal sealed partial class ContractComparison
     /// <returns>Null if the edit only removes.</returns>
     private string? FindLoss(PlacedMember lost)
     {
+        if (IsBinary && !lost.Member.HasId && FindByName(lost.Owner.Members, lost.Name) is not null)
+            return "has another position, so it would lose its value. Give it its former position again.";
         if (lost.Owner.DeclaredNames.Contains(MemberNames.Loose(lost.Name)))
         {
-            var remedy = IsBinary ? $"Give it [Id({lost.Member.Place.Id})] again." : "Make it public again, or give it [JsonProperty].";
+            var remedy = !IsBinary ? "Make it public again, or give it [JsonProperty]. Remove any [JsonIgnore]."
+                : lost.Member.HasId ? $"Give it [Id({lost.Member.Place.Id})] again."
+                : "Make it a parameter of the record again.";
             return $"is still declared, but no longer stored, so it would lose its value. {remedy}";
         }
 
