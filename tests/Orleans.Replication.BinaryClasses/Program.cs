@@ -5,7 +5,7 @@ using Orleans.Replication.BinaryClasses.Runs;
 var seed = new Option<int>("--seed") { Description = "Chooses the classes and their values.", DefaultValueFactory = _ => 1 };
 var count = new Option<ushort>("--classes") { Description = "The number of pairs of classes.", DefaultValueFactory = _ => 40 };
 var show = new Option<ushort?>("--show") { Description = "Runs only this pair, and prints its source and its errors." };
-var command = new RootCommand("Generates pairs of classes that differ by one safe edit. Each must read the other's binary values.")
+var command = new RootCommand("Generates pairs of classes that differ by an edit. Their binary reads and contracts must agree.")
 {
     seed, count, show,
 };

@@ -1,9 +1,10 @@
 namespace Orleans.Replication.BinaryClasses.Classes;
 
-/// <summary>The edits that docs/build/changing-classes.md calls safe.</summary>
+/// <summary>The edits that docs/build/changing-classes.md calls safe, and then those with two changes at once.</summary>
 internal enum Edit
 {
     AddMember, RemoveMember, AddParameter, RemoveParameter, Rename, RenameBesideNew, UnusedId, OtherNumber, PullUp, RenameClass,
+    RenameWithOtherNumber, ReplaceWithOtherType, MoveIntoObject,
 }
 
 internal enum Form { Class, Struct, Record, Derived }
@@ -46,6 +47,12 @@ internal sealed record ClassPair(int Number, Edit Edit, Form Form, Nesting Nesti
     [
         ("int", "long"), ("int", "int?"), ("int", "Level"), ("float", "double"), ("float", "decimal"), ("double", "decimal"),
     ];
+
+    /// <summary>The members of the class <c>Spot</c>.</summary>
+    private static readonly (string Name, string Type)[] InSpot = [("Name", "string"), ("Item", "Item")];
+
+    /// <summary>True if a member keeps its place, and gets another type of number.</summary>
+    public bool ChangesNumber => Edit is Edit.OtherNumber or Edit.RenameWithOtherNumber;
 
     public static ClassPair[] Generate(int seed, int count)
     {
@@ -93,12 +100,14 @@ internal sealed record ClassPair(int Number, Edit Edit, Form Form, Nesting Nesti
         var edited = edit switch
         {
             Edit.AddParameter or Edit.RemoveParameter => members.Last(member => member.Id is null),
-            Edit.Rename or Edit.OtherNumber => random.Pick(members),
+            Edit.Rename or Edit.OtherNumber or Edit.RenameWithOtherNumber => random.Pick(members),
             _ => random.Pick(Array.FindAll(members, member => member.Id is not null)),
         };
         var renamed = edited with { Name = $"Old{edited.Name}" };
         var numbers = random.Pick(Numbers);
         var around = random.Pick(["#", "#", "List<#>", "Dictionary<string, #>"]);
+        var retyped = edited with { Name = $"{edited.Name}Exact", Type = around.Replace("#", numbers.Next) };
+        var moved = random.Pick(InSpot);
         return edit switch
         {
             Edit.AddMember or Edit.AddParameter =>
@@ -109,6 +118,11 @@ internal sealed record ClassPair(int Number, Edit Edit, Form Form, Nesting Nesti
             Edit.UnusedId => (members, With(edited with { Id = edited.Id + 1 })),
             Edit.OtherNumber => (WithNumber(numbers.Former), WithNumber(numbers.Next)),
             Edit.PullUp => (members, Array.ConvertAll(members, member => member with { IsInBase = true })),
+            Edit.RenameWithOtherNumber => (WithNumber(numbers.Former), With(retyped)),
+            Edit.ReplaceWithOtherType => (members, With(retyped with { Id = edited.Id + 1 })),
+            Edit.MoveIntoObject => (
+                With(edited with { Name = moved.Name, Type = moved.Type }),
+                With(edited with { Name = "Place", Type = "Spot", Id = edited.Id + 1 })),
             _ => (members, members),
         };
 

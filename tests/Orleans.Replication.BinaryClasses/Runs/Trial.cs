@@ -1,4 +1,5 @@
 using System.Collections;
+using System.Reflection;
 using Orleans.Replication.BinaryClasses.Classes;
 
 namespace Orleans.Replication.BinaryClasses.Runs;
@@ -95,13 +96,15 @@ internal sealed class Trial(ClassPair pair)
 
     private bool IsBeyondReader(object root, Build writer, Build reader)
     {
-        if (pair.Edit != Edit.OtherNumber)
+        if (!pair.ChangesNumber)
             return false;
-        var name = pair.Former.Except(pair.Next).Single().Name;
-        var written = writer.ClassOf(pair).GetProperty(name)!;
-        var type = reader.ClassOf(pair).GetProperty(name)!.PropertyType;
+        var written = EditedIn(writer, reader);
+        var type = EditedIn(reader, writer).PropertyType;
         var held = pair.Nesting == Nesting.Root ? root : root.GetType().GetProperty("Value")!.GetValue(root);
         var edited = (held as IDictionary)?.Values ?? held as IEnumerable ?? new[] { held };
         return edited.OfType<object>().Any(one => Comparison.IsBeyond(written.GetValue(one), type));
     }
+
+    private PropertyInfo EditedIn(Build build, Build other) =>
+        build.ClassOf(pair).GetProperty(build.MembersOf(pair).Except(other.MembersOf(pair)).Single().Name)!;
 }

@@ -7,16 +7,21 @@ namespace Orleans.Replication.BinaryClasses.Runs;
 /// <param name="isUndone">True if the former build follows the next one. That undoes the edit, which can be a break.</param>
 internal sealed class Verdict(ClassPair pair, bool isUndone, ContractSet writer, ContractSet reader)
 {
-    private readonly ContractFindings _found =
-        ContractComparison.Compare(writer, writer.States.Values.Single(), reader, reader.States.Values.Single(), new());
+    private readonly ContractFindings _found = Compare(ContractText.Parse(ContractText.Write(writer)), reader);
 
     public bool IsBreak => _found.Breaks.Count > 0;
 
     private Member Edited => pair.Former.Except(pair.Next).First();
 
-    /// <summary>An unused id loses the stored value. An undone change of a number narrows it, unless it was an enum.</summary>
-    private bool MustBreak => pair.Edit == Edit.UnusedId
-        || (pair.Edit == Edit.OtherNumber && isUndone && !pair.Next.Except(pair.Former).Single().Type.Contains("Level"));
+    /// <summary>
+    /// True if the reader drops a stored member, and the edit does not only remove. The reads confirm that the same members
+    /// have no value: see <see cref="Comparison"/>.
+    /// </summary>
+    private bool LosesValue => HasOwnMember(pair.Former, pair.Next) && HasOwnMember(pair.Next, pair.Former);
+
+    /// <summary>An undone change of a number narrows it, unless it was an enum.</summary>
+    private bool MustBreak => LosesValue
+        || (pair.ChangesNumber && isUndone && !pair.Next.Except(pair.Former).Single().Type.Contains("Level"));
 
     /// <summary>Undoing these edits moves members, which the manual does not call safe.</summary>
     private bool MayBreak => MustBreak || (isUndone && pair.Edit is Edit.RenameBesideNew or Edit.PullUp);
@@ -32,6 +37,13 @@ internal sealed class Verdict(ClassPair pair, bool isUndone, ContractSet writer,
         var isAnnounced = IsBreak || _found.Notes.Exists(note => note.Contains("cannot be read") && NamesEdited(note));
         return wasRefused && !isAnnounced ? "A read was refused, but the edit is called safe, without a note on that." : null;
     }
+
+    /// <param name="noted">The former contract, as a later build reads it from its text.</param>
+    private static ContractFindings Compare(ContractSet noted, ContractSet now) =>
+        ContractComparison.Compare(noted, noted.States.Values.Single(), now, now.States.Values.Single(), new());
+
+    private static bool HasOwnMember(Member[] build, Member[] other) =>
+        Array.Exists(build, member => Member.NameIn(other, build, member.Name) is null);
 
     private bool NamesEdited(string finding) => finding.Contains($".{Edited.Name}");
 }

@@ -20,6 +20,9 @@ internal sealed class ContractProbe(Assembly library, IServiceProvider services)
     /// <summary>The number of members for which the reader has confirmed that they are read.</summary>
     public int ReadMembers { get; private set; }
 
+    /// <summary>The number of <see cref="DoubleEdit"/>s after which the reader has lost a value.</summary>
+    public int LosingEdits { get; private set; }
+
     /// <param name="record">What this checkout has written; null if it could not.</param>
     public IEnumerable<string> FindFaults(StateClass state, string? record)
     {
@@ -42,7 +45,7 @@ internal sealed class ContractProbe(Assembly library, IServiceProvider services)
         // Only the generated members end with their position. Inner classes can have the other names too.
         foreach (var member in described?.Members.FindAll(member => char.IsDigit(member.Name[^1])) ?? [])
         {
-            if (record is not null && Check(state, record, member) is { } fault)
+            if (record is not null && Check(state, record, member, edit => edit.IsNamed(contract, described!, member)) is { } fault)
                 yield return fault;
         }
     }
@@ -71,7 +74,7 @@ internal sealed class ContractProbe(Assembly library, IServiceProvider services)
         && (member.HasPrivateSetter || member.Setter == Setter.GetOnly));
 
     /// <returns>Null if the contract is right, or if this record cannot show that.</returns>
-    private string? Check(StateClass state, string record, MemberContract member)
+    private string? Check(StateClass state, string record, MemberContract member, Func<DoubleEdit, bool> isNamed)
     {
         if (!IsSeparate(Parse(record), member.Name))
             return null;
@@ -87,10 +90,22 @@ internal sealed class ContractProbe(Assembly library, IServiceProvider services)
         }
 
         ReadMembers += isUsed ? 1 : 0;
-        if (isUsed || member.Type.WithoutNull.IsOpaque || DependsOnInitialValue(state, member.Name))
+        if (isUsed)
+            return CheckDoubleEdit();
+        if (member.Type.WithoutNull.IsOpaque || DependsOnInitialValue(state, member.Name))
             return null;
         var isSkipped = Array.TrueForAll(Unreadable, value => IsSame(ReadEdited(stored => stored.Value = JToken.Parse(value))));
         return isSkipped ? $"{member.Name} is described as {member.Type}, but the reader skips it." : null;
+
+        // The edits take turns, so that each member costs one more read.
+        string? CheckDoubleEdit()
+        {
+            var edit = DoubleEdit.All[(state.Number + member.Name[^1]) % DoubleEdit.All.Length];
+            if (IsSame(ReadEdited(stored => stored.Replace(edit.UndoInRecord(stored)))))
+                return null;
+            LosingEdits++;
+            return isNamed(edit) ? null : $"If {member.Name} {edit.Name}, its value is lost. But no break names that.";
+        }
 
         bool IsSame(Outcome other) => other.Error is null && other.Seen.SequenceEqual(whole.Seen);
 

@@ -29,6 +29,7 @@ internal static class ContractReport
 
         Console.WriteLine($"Contracts: the reader confirms {probes.Values.Sum(probe => probe.ReadMembers)} members as read, "
             + $"and {probes.Values.Sum(probe => probe.ComputedMembers)} as computed.");
+        Console.WriteLine($"{probes.Values.Sum(probe => probe.LosingEdits)} double edits lose a value, and must be breaks.");
         return failed;
     }
 }
