@@ -26,6 +26,9 @@ public sealed class Builds : IDisposable
         .AddRaftGrainStorage(Binary, options => options.UseBinarySerializer = true)
         .AddRaftGrainStorage(Json)).Build();
 
+    /// <summary>Reads JSON as a grain does, without the names that a cluster has recorded.</summary>
+    internal ProviderValues OfflineJson => field ??= ValuesOf(Json).With(new RenamedTypes(_host.Services) { IsOffline = true });
+
     private KnownClasses Classes => field ??= new(
         _host.Services.GetRequiredService<IOptions<TypeManifestOptions>>().Value,
         [new FormerTypeName("Shop.Inventory", typeof(Edits.RenamedWithFormerName.After))]);

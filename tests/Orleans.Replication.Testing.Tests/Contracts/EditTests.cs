@@ -5,60 +5,10 @@ using Orleans.Replication.Serialization.Contracts;
 
 namespace Orleans.Replication.Testing.Tests.Contracts;
 
-/// <summary>The verdict on each of the <see cref="Edits"/>, for both serializers.</summary>
+/// <summary>The notes of contracts, and the verdicts that depend on settings. <see cref="EditTableTests"/> has the others.</summary>
 public sealed class EditTests(Builds builds) : IClassFixture<Builds>
 {
     private const string? Safe = null;
-
-    [Theory]
-    [InlineData(typeof(Edits.AddedMember), Safe, Safe)]
-    [InlineData(typeof(Edits.DoubleToDecimal), Safe, Safe)]
-    [InlineData(typeof(Edits.RemovedMember), Safe, Safe)]
-    [InlineData(typeof(Edits.RenamedMember), Safe, "'After.Coins' looks like 'Gold' with a new name")]
-    [InlineData(typeof(Edits.RenamedWithStoredName), Safe, Safe)]
-    [InlineData(typeof(Edits.RenamedWithSetter), Safe, Safe)]
-    [InlineData(typeof(Edits.SwappedIds), "was stored with, and reads its value", Safe)]
-    [InlineData(typeof(Edits.OtherId), "Give it [Id(0)] again", Safe)]
-    [InlineData(typeof(Edits.FilledFromOldMember), Safe, Safe)]
-    [InlineData(typeof(Edits.ReusedId), "'After.Bans' has the place of the removed member 'Level'", Safe)]
-    [InlineData(typeof(Edits.ReturnedMember), Safe, Safe)]
-    [InlineData(typeof(Edits.ReturnedWithOtherType), "was stored as int, and is now Guid", "was stored as int, and is now Guid")]
-    [InlineData(typeof(Edits.LostSetter), Safe, "'After.Gold' can no longer be set")]
-    [InlineData(typeof(Edits.PrivateSetter), Safe, Safe)]
-    [InlineData(typeof(Edits.ListWithoutSetter), Safe, Safe)]
-    [InlineData(typeof(Edits.LazyList), Safe, Safe)]
-    [InlineData(typeof(Edits.ChangedView), Safe, Safe)]
-    [InlineData(typeof(Edits.PrivateImmutableDictionary), Safe, "'After.Counts' can no longer be set")]
-    [InlineData(typeof(Edits.RequiredMember), Safe, "'After.Name' is required")]
-    [InlineData(typeof(Edits.ClassToRecord), "IncludePrimaryConstructorParameters = false", Safe)]
-    [InlineData(typeof(Edits.ClassToPlainRecord), Safe, Safe)]
-    [InlineData(typeof(Edits.InsertedParameter), "'After.Level' was stored in another place", Safe)]
-    [InlineData(typeof(Edits.LastParameter), Safe, Safe)]
-    [InlineData(typeof(Edits.PulledUp), Safe, Safe)]
-    [InlineData(typeof(Edits.EmptyBase), "has other base classes", Safe)]
-    [InlineData(typeof(Edits.AppendedValue), Safe, Safe)]
-    [InlineData(typeof(Edits.InsertedValue), "Active was stored as 1, which now means Pending", "which now means Pending")]
-    [InlineData(typeof(Edits.RenamedValue), Safe, Safe)]
-    [InlineData(typeof(Edits.ReusedNumber), "which now means Banned", "which now means Banned")]
-    [InlineData(typeof(Edits.NewFlag), Safe, Safe)]
-    [InlineData(typeof(Edits.InsertedName), "which now means Pending", Safe)]
-    [InlineData(typeof(Edits.RenamedName), Safe, "Active by its name")]
-    [InlineData(typeof(Edits.RenamedKey), Safe, "Active by its name")]
-    [InlineData(typeof(Edits.InsertedAfterConverter), "which now means Pending", "which now means Pending")]
-    [InlineData(typeof(Edits.WithConverter), Safe, Safe)]
-    [InlineData(typeof(Edits.RenamedItem), Safe, "AddRaftFormerTypeName")]
-    [InlineData(typeof(Edits.RenamedWithAlias), Safe, Safe)]
-    [InlineData(typeof(Edits.RemovedSubclass), "AfterAxe, which this build lacks", "AfterAxe, which this build lacks")]
-    [InlineData(typeof(Edits.ChangedSubclass), "'After.Item(AfterSword).Gold' was", "'After.Item(AfterSword).Gold' was")]
-    [InlineData(typeof(Edits.UnsignedEnum), "an enum of int, and is now one of byte", Safe)]
-    [InlineData(typeof(Edits.AbstractClass), "its class is abstract now", "its class is abstract now")]
-    [InlineData(typeof(Edits.QueueWithoutSetter), Safe, "'After.Items' can no longer be set")]
-    [InlineData(typeof(Edits.Endless), Safe, Safe)]
-    public void Each_break_is_named_and_no_safe_edit(Type edit, string? binary, string? json)
-    {
-        AssertVerdict(binary, Compare(Builds.Binary, edit));
-        AssertVerdict(json, Compare(Builds.Json, edit));
-    }
 
     [Theory]
     [InlineData(typeof(Edits.RenamedMember), "'After.Coins' was 'Gold', and keeps its stored value")]
@@ -67,6 +17,12 @@ public sealed class EditTests(Builds builds) : IClassFixture<Builds>
     [InlineData(typeof(Edits.DoubleToDecimal), "'After.Price' was stored as double. As decimal, a record with NaN")]
     public void A_safe_edit_that_may_surprise_gets_a_note(Type edit, string note) =>
         Assert.Contains(note, Assert.Single(Compare(Builds.Binary, edit).Notes), StringComparison.Ordinal);
+
+    [Theory]
+    [InlineData(Builds.Binary)]
+    [InlineData(Builds.Json)]
+    public void A_class_with_ever_larger_type_arguments_is_compared(string format) =>
+        AssertVerdict(Safe, Compare(format, typeof(Edits.Endless)));
 
     [Fact]
     public void A_time_that_gets_an_offset_has_a_note_on_the_time_zone() =>

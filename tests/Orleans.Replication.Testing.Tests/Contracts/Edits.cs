@@ -837,4 +837,458 @@ internal static class Edits
             [Id(0)] public int Gold { get; set; }
         }
     }
+
+    internal static class OldHealth
+    {
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public int Health { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(0), JsonProperty(nameof(Before.Health))] public int OldHealth { get; set; }
+            [Id(1), JsonProperty("Health2")] public int Health { get; set; }
+        }
+    }
+
+    internal static class LegacyHealth
+    {
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public int Health { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(0), JsonProperty(nameof(Before.Health))] public int LegacyHealth { get; set; }
+            [Id(1), JsonProperty("Health2")] public int Health { get; set; }
+        }
+    }
+
+    internal static class HealthV1
+    {
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public int Health { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(0), JsonProperty(nameof(Before.Health))] public int HealthV1 { get; set; }
+            [Id(1), JsonProperty("Health2")] public int Health { get; set; }
+        }
+    }
+
+    internal static class RenamedWithOtherType
+    {
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public int CreditCents { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(1)] public decimal Credit { get; set; }
+        }
+    }
+
+    internal static class RenamedWithOtherTypeInPlace
+    {
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public int CreditCents { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(0)] public decimal Credit { get; set; }
+        }
+    }
+
+    internal static class RenamedAndWidened
+    {
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public int Gold { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(0)] public long Coins { get; set; }
+        }
+    }
+
+    internal static class MovedIntoObject
+    {
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public int Level { get; set; }
+            [Id(1)] public int Gold { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class AfterPurse
+        {
+            [Id(0)] public int Gold { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(0)] public int Level { get; set; }
+            [Id(2)] public AfterPurse? Purse { get; set; }
+        }
+    }
+
+    internal static class MovedOutOfObject
+    {
+        [GenerateSerializer]
+        internal sealed class BeforePurse
+        {
+            [Id(0)] public int Gold { get; set; }
+            [Id(1)] public int Gems { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public BeforePurse? Purse { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class AfterPurse
+        {
+            [Id(1)] public int Gems { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(0)] public AfterPurse? Purse { get; set; }
+            [Id(1)] public int Gold { get; set; }
+        }
+    }
+
+    internal static class MovedIntoSubclass
+    {
+        [GenerateSerializer]
+        internal class BeforeItem
+        {
+            [Id(0)] public int Gold { get; set; }
+            [Id(1)] public int Damage { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public BeforeItem? Item { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal class AfterItem
+        {
+            [Id(0)] public int Gold { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class AfterSword : AfterItem
+        {
+            [Id(0)] public int Damage { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(0)] public AfterItem? Item { get; set; }
+        }
+    }
+
+    internal static class BecameInternal
+    {
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public int Level { get; set; }
+            [Id(1)] public int Gold { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(0)] public int Level { get; set; }
+            [Id(1)] internal int Gold { get; set; }
+        }
+    }
+
+    internal static class BecameIgnored
+    {
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public int Level { get; set; }
+            [Id(1)] public int Gold { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(0)] public int Level { get; set; }
+            [Id(1), JsonIgnore] public int Gold { get; set; }
+        }
+    }
+
+    internal static class LostId
+    {
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public int Level { get; set; }
+            [Id(1)] public int Gold { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(0)] public int Level { get; set; }
+            public int Gold { get; set; }
+        }
+    }
+
+    internal static class RemovedAndAdded
+    {
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public int Level { get; set; }
+            [Id(1)] public int Colour { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(0)] public int Level { get; set; }
+            [Id(2)] public double Weight { get; set; }
+        }
+    }
+
+    internal static class ObsoleteRemovedAndAdded
+    {
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public int Level { get; set; }
+            [Id(1), Obsolete("No longer used.")] public int Colour { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(0)] public int Level { get; set; }
+            [Id(2)] public double Weight { get; set; }
+        }
+    }
+
+    internal static class ObsoleteBecameComputed
+    {
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public int Level { get; set; }
+            [Id(1), Obsolete("No longer used.")] public int Colour { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(0)] public int Level { get; set; }
+            public int Colour => Level % 2;
+        }
+    }
+
+    internal static class OnlyRemovedAtTwoDepths
+    {
+        [GenerateSerializer]
+        internal sealed class BeforePurse
+        {
+            [Id(0)] public int Gold { get; set; }
+            [Id(1)] public int Gems { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public BeforePurse? Purse { get; set; }
+            [Id(1)] public int Level { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class AfterPurse
+        {
+            [Id(0)] public int Gold { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(0)] public AfterPurse? Purse { get; set; }
+        }
+    }
+
+    internal static class RenamedParameter
+    {
+        [GenerateSerializer]
+        internal sealed record Before(int Gold, int Level);
+
+        [GenerateSerializer]
+        internal sealed record After(int Coins, int Level);
+    }
+
+    internal static class RemovedLastParameter
+    {
+        [GenerateSerializer]
+        internal sealed record Before(int Gold, int Level);
+
+        [GenerateSerializer]
+        internal sealed record After(int Gold);
+    }
+
+    internal static class RemovedFirstParameter
+    {
+        [GenerateSerializer]
+        internal sealed record Before(int Gold, int Level);
+
+        [GenerateSerializer]
+        internal sealed record After(int Level);
+    }
+
+    internal static class SwappedParameters
+    {
+        [GenerateSerializer]
+        internal sealed record Before(int Gold, int Level);
+
+        [GenerateSerializer]
+        internal sealed record After(int Level, int Gold);
+    }
+
+    internal static class OldParameter
+    {
+        [GenerateSerializer]
+        internal sealed record Before(int Gold, int Level);
+
+        [GenerateSerializer]
+        internal sealed record After(int Gold, int OldLevel, int Level);
+    }
+
+    internal static class OldParameterUndone
+    {
+        [GenerateSerializer]
+        internal sealed record Before(int Gold, int OldLevel, int Level);
+
+        [GenerateSerializer]
+        internal sealed record After(int Gold, int Level);
+    }
+
+    internal static class ParametersGotIds
+    {
+        [GenerateSerializer]
+        internal sealed record Before(int Gold, int Level);
+
+        [GenerateSerializer]
+        internal sealed record After([property: Id(0)] int Gold, [property: Id(1)] int Level);
+    }
+
+    internal static class InsertedParameterInItems
+    {
+        [GenerateSerializer]
+        internal sealed record BeforeItem(int Gold, int Level);
+
+        [GenerateSerializer]
+        internal sealed record Before(ImmutableList<BeforeItem> Items, int Gems);
+
+        [GenerateSerializer]
+        internal sealed record AfterItem(int Gold, int Bans, int Level);
+
+        [GenerateSerializer]
+        internal sealed record After(ImmutableList<AfterItem> Items, int Gems);
+    }
+
+    internal static class Renumbered
+    {
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public int Gold { get; set; }
+            [Id(1)] public int Level { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class After
+        {
+            [Id(0)] public int Gems { get; set; }
+            [Id(1)] public int Gold { get; set; }
+            [Id(2)] public int Level { get; set; }
+        }
+    }
+
+    internal static class BaseWithMembers
+    {
+        [GenerateSerializer]
+        internal sealed class Before
+        {
+            [Id(0)] public int Gold { get; set; }
+            [Id(1)] public int Level { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal class AfterBase
+        {
+            [Id(0)] public int Revision { get; set; }
+            [Id(1)] public long Editor { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class After : AfterBase
+        {
+            [Id(0)] public int Gold { get; set; }
+            [Id(1)] public int Level { get; set; }
+        }
+    }
+
+    internal static class PulledUpInMember
+    {
+        [GenerateSerializer]
+        internal sealed class BeforeItem
+        {
+            [Id(0)] public int Gold { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed record Before(BeforeItem Item, int Level);
+
+        [GenerateSerializer]
+        internal class AfterBase
+        {
+            [Id(0)] public int Gold { get; set; }
+        }
+
+        [GenerateSerializer]
+        internal sealed class AfterItem : AfterBase;
+
+        [GenerateSerializer]
+        internal sealed record After(AfterItem Item, int Level);
+    }
 }

@@ -34,47 +34,6 @@ public sealed class RefactoringTests(RefactoringTests.Silo silo) : IClassFixture
     private IReplicationGroup Group => silo.Services(0).GetRequiredService<IReplicationGroup>();
 
     [Fact]
-    public async Task A_member_in_another_place_is_refused()
-    {
-        await RefusedAsync("Available", () => EditAsync<Plain, WithIds>(new(10, 3)));
-        await RefusedAsync("Sold", () => EditAsync<Plain, Inserted>(new(10, 3)));
-        await RefusedAsync("Sold", () => EditAsync<Plain, WithoutFirst>(new(10, 3)));
-        await RefusedAsync("Available", () => EditAsync<AsClass, WithBase>(new() { Available = 10, Sold = 3 }));
-        await RefusedAsync(
-            "Item.Sold", () => EditAsync<Shelf<ImmutableList<Plain>>, Shelf<ImmutableList<Inserted>>>(new([new(10, 3)], 1)));
-        await RefusedAsync("Item", () => EditAsync<Shelf<AsClass>, Shelf<PulledUp>>(new(new(), 1)));
-    }
-
-    [Fact]
-    public async Task Safe_edits_are_read_without_a_warning()
-    {
-        var stock = new AsClass { Available = 10, Sold = 3 };
-        Assert.Equal(new(10, 3), await EditAsync<Plain, Renamed>(new(10, 3), "safe"));
-        Assert.Equal(new(10, 3, 0), await EditAsync<Plain, Appended>(new(10, 3), "safe"));
-        Assert.Equal(new(10), await EditAsync<Plain, WithoutLast>(new(10, 3), "safe"));
-        Assert.Equal(new(10, 3, 0), await EditAsync<Plain, OldParameter>(new(10, 3), "safe"));
-        Assert.Equal(new(10, 3), await EditAsync<OldParameter, Plain>(new(10, 3, 5), "safe"));
-        Assert.True(await EditAsync<AsClass, PulledUp>(stock, "safe") is { Available: 10, Sold: 3 });
-        Assert.True(await EditAsync<AsClass, OldProperty>(stock, "safe") is { Available: 10, OldSold: 3, Sold: 0 });
-        Assert.True(await EditAsync<AsClass, NewId>(stock, "safe") is { Available: 10, Sold: 0 });
-        Assert.Empty(silo.Log.Of(LogLevel.Warning, "'safe'"));
-    }
-
-    [Fact]
-    public async Task An_edit_that_may_be_meant_is_read_with_one_warning()
-    {
-        var stock = new AsClass { Available = 10, Sold = 3 };
-        await State<Plain>(Group, "swapped").WriteAsync(new(10, 3), cancellationToken: Cancelled);
-        Assert.Equal(new(10, 3), await State<Swapped>(Group, "swapped").ReadAsync(cancellationToken: Cancelled));
-        await State<Swapped>(Group, "swapped").WriteAsync(new(3, 10), cancellationToken: Cancelled);
-        Assert.Equal(10, (await EditAsync<AsClass, Nested>(stock, "nested")).Available);
-        Assert.Equal(3, (await EditAsync<AsClass, Renumbered>(stock, "renumbered")).Available);
-
-        foreach (var name in (string[])["'swapped'", "'nested'", "'renumbered'"])
-            Assert.Contains("The member '", Assert.Single(silo.Log.Of(LogLevel.Warning, name)), StringComparison.Ordinal);
-    }
-
-    [Fact]
     public async Task Each_way_to_read_a_state_refuses_it()
     {
         var reference = new StateReference<Plain>(_grain, "stock");
@@ -231,14 +190,13 @@ public sealed class RefactoringTests(RefactoringTests.Silo silo) : IClassFixture
     private static async Task RefusedAsync<TError>(string member, Func<Task> read) where TError : Exception =>
         Assert.Contains($"The member '{member}'", (await Assert.ThrowsAsync<TError>(read)).Message, StringComparison.Ordinal);
 
-    private IReplicatedState<T> State<T>(IReplicationGroup group, string name = "stock") =>
-        group.GetState(new StateReference<T>(_grain, name));
+    private IReplicatedState<T> State<T>(IReplicationGroup group) => group.GetState(new StateReference<T>(_grain, "stock"));
 
-    private async Task<TNew> EditAsync<TOld, TNew>(TOld value, string name = "stock")
+    private async Task<TNew> EditAsync<TOld, TNew>(TOld value)
     {
         var grain = NewGrain();
-        await Group.GetState(new StateReference<TOld>(grain, name)).WriteAsync(value, cancellationToken: Cancelled);
-        return await Group.GetState(new StateReference<TNew>(grain, name)).ReadAsync(cancellationToken: Cancelled);
+        await Group.GetState(new StateReference<TOld>(grain, "stock")).WriteAsync(value, cancellationToken: Cancelled);
+        return await Group.GetState(new StateReference<TNew>(grain, "stock")).ReadAsync(cancellationToken: Cancelled);
     }
 
     private async Task NoteAsync(string note) =>

@@ -1,0 +1,142 @@
+using System.Reflection;
+using System.Text;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Logging;
+using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Serialization.Builds;
+using Orleans.Replication.Serialization.Classes;
+using Orleans.Replication.Serialization.Shapes;
+using Orleans.Replication.Serialization.TypeNames;
+using Orleans.Replication.Serialization.Values;
+using Orleans.Runtime;
+using Orleans.Serialization;
+using Orleans.Serialization.Configuration;
+using Orleans.Storage;
+
+namespace Orleans.Replication.Testing.Tests.Contracts;
+
+/// <summary>
+/// The real serializers of the builds <c>Before</c>, <c>After</c> and <c>Later</c>, without <c>StrictGrains</c>. As in
+/// <see cref="Builds"/>, these three words count as the same in the name of a class. Not thread-safe.
+/// </summary>
+public sealed class RunningBuilds : IDisposable, INoteStore, ILogger
+{
+    public static readonly string[] Names = ["Before", "After", "Later"];
+
+    private readonly Dictionary<string, ServiceProvider> _binary;
+    private readonly List<(string GrainType, string Note)> _notes = [];
+
+    public RunningBuilds() => _binary = Names.ToDictionary(name => name, CreateBinary);
+
+    public Builds Contracts { get; } = new();
+
+    public List<string> Warnings { get; } = [];
+
+    bool INoteStore.IsRemote => false;
+
+    public void Dispose()
+    {
+        Contracts.Dispose();
+        foreach (var services in _binary.Values)
+            services.Dispose();
+    }
+
+    /// <summary>Stores a value of one build, reads it with the class of another one, and writes that again.</summary>
+    /// <returns>The error instead of a value, if the read is refused. Null if the first write is refused.</returns>
+    public Task<object?> ReadAsync(string format, object value, Type reader) => (Task<object?>)typeof(RunningBuilds)
+        .GetMethod(nameof(ReadAsAsync), BindingFlags.Instance | BindingFlags.NonPublic)!
+        .MakeGenericMethod(value.GetType(), reader).Invoke(this, [format, value])!;
+
+    /// <summary>Returns what a leader finds in an operation of another build.</summary>
+    /// <param name="isSent">True if the operation carries a value of the class. Otherwise the class is that of its state.</param>
+    public string Operate(Type caller, Type leader, bool isSent)
+    {
+        var calling = _binary[caller.Name];
+        var value = SampleValues.Create(caller);
+        var layout = calling.GetRequiredService<BuildCheck>().LayoutOf(isSent ? value : 0, TypesOf(caller))!;
+        using var request = FieldWriter.Key();
+        BuildCheck.Request(layout, mayLose: false, request);
+        var (found, _) = _binary[leader.Name].GetRequiredService<BuildCheck>()
+            .Compare(operation: null, TypesOf(leader), request.Rest(layout.Bytes).ToArray());
+        var bytes = calling.GetRequiredService<Serializer>().SerializeToArray(value);
+        return found switch
+        {
+            null => "runs",
+            { Conflict: not null } => "conflict",
+            { Doubt: not null } => "doubt",
+            _ => (isSent ? found.FindLossInOperation(bytes) : found.FindLossInState(new(bytes))) is null ? "runs" : "loses",
+        };
+
+        OperationTypes TypesOf(Type build) => isSent ? new(typeof(int), Result: build) : new(build, Result: typeof(int));
+    }
+
+    Task<IReadOnlyList<string>> INoteStore.ReadAsync(string grainType, string stateName) =>
+        Task.FromResult<IReadOnlyList<string>>([.. _notes.Where(one => one.GrainType == grainType).Select(one => one.Note)]);
+
+    void INoteStore.Add(string grainType, string stateName, string note) => _notes.Add((grainType, note));
+
+    IDisposable? ILogger.BeginScope<TState>(TState state) => null;
+
+    bool ILogger.IsEnabled(LogLevel logLevel) => logLevel == LogLevel.Warning;
+
+    void ILogger.Log<TState>(
+        LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter) =>
+        Warnings.Add(formatter(state, exception));
+
+    private async Task<object?> ReadAsAsync<TWritten, TRead>(string format, TWritten value)
+    {
+        var state = (GrainId.Create(typeof(TRead).DeclaringType!.Name, "1"), "state");
+        ReadOnlyMemory<byte> record;
+        try
+        {
+            record = await ValuesOf(format, typeof(TWritten)).WriteAsync(value, "The state", header: default, state, default);
+        }
+        catch (ArgumentException)
+        {
+            return null;
+        }
+
+        if (format == Builds.Json)
+        {
+            var json = Encoding.UTF8.GetString(record.Span);
+            record = Encoding.UTF8.GetBytes(json.Replace(typeof(TWritten).Name, typeof(TRead).Name, StringComparison.Ordinal));
+        }
+
+        var reading = ValuesOf(format, typeof(TRead));
+        TRead? read;
+        try
+        {
+            read = await reading.ReadAsync<TRead>(record, state);
+        }
+        catch (Exception error) when (error is not OutOfMemoryException)
+        {
+            return error;
+        }
+
+        await reading.WriteAsync(read, "The state", header: default, state, default);
+        return read;
+    }
+
+    private ProviderValues ValuesOf(string format, Type build) => format == Builds.Binary
+        ? _binary[build.Name].GetRequiredService<ProviderValues>()
+        : Contracts.OfflineJson;
+
+    private ServiceProvider CreateBinary(string build) => new ServiceCollection().AddLogging().AddSerializer()
+        .AddSingleton<BuildCheck>()
+        .AddSingleton(new MemberNotes(this, new Strictness(isStrict: false, this), TimeProvider.System, this))
+        .AddSingleton(services => new ProviderValues(
+            new OrleansGrainStorageSerializer(services.GetRequiredService<Serializer>()), new RenamedTypes(services), usesStreams: true))
+        .PostConfigure<TypeManifestOptions>(manifest =>
+        {
+            foreach (var type in typeof(Edits).GetNestedTypes(BindingFlags.NonPublic)
+                .SelectMany(edit => edit.GetNestedTypes(BindingFlags.NonPublic)))
+            {
+                var name = type.GetCustomAttribute<AliasAttribute>()?.Alias ?? $"{type.DeclaringType!.Name}-{type.Name}";
+                if (!name.Contains(build, StringComparison.Ordinal))
+                    continue;
+                manifest.WellKnownTypeAliases.Remove(name);
+                manifest.WellKnownTypeAliases[name.Replace(build, "Any", StringComparison.Ordinal)] = type;
+            }
+        })
+        .BuildServiceProvider();
+}
