@@ -168,6 +168,7 @@ public sealed class DescriptionTests(Builds builds) : IClassFixture<Builds>, IDi
         [Id(0), JsonConverter(typeof(Masked))] public string? Account { get; set; }
     }
 
+#pragma warning disable ORLEANS0004 // Only JSON stores the item.
     [GenerateSerializer]
     internal sealed class Line
     {
@@ -175,6 +176,7 @@ public sealed class DescriptionTests(Builds builds) : IClassFixture<Builds>, IDi
 
         public Sku? Item { get; set; }
     }
+#pragma warning restore ORLEANS0004
 
     internal sealed class Sku(string text)
     {

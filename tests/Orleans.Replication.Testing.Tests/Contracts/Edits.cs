@@ -986,7 +986,7 @@ internal static class Edits
     internal static class MovedIntoSubclass
     {
         [GenerateSerializer]
-        internal class BeforeItem
+        internal sealed class BeforeItem
         {
             [Id(0)] public int Gold { get; set; }
             [Id(1)] public int Damage { get; set; }
@@ -1051,6 +1051,7 @@ internal static class Edits
         }
     }
 
+#pragma warning disable ORLEANS0004 // The missing [Id] is the edit.
     internal static class LostId
     {
         [GenerateSerializer]
@@ -1067,6 +1068,7 @@ internal static class Edits
             public int Gold { get; set; }
         }
     }
+#pragma warning restore ORLEANS0004
 
     internal static class RemovedAndAdded
     {
