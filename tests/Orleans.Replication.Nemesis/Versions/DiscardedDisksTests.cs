@@ -5,8 +5,7 @@ using Orleans.Replication.Nemesis.Workloads;
 
 namespace Orleans.Replication.Nemesis.Versions;
 
-/// <summary>Silos that do not announce their stop are replaced under load, and their disks are deleted.</summary>
-[Trait(Procedure.Trait, "operate/old-versions.md#discarded-disks-and-silos-of-070")]
+/// <summary>Silos are replaced, and their disks are deleted.</summary>
 public sealed class DiscardedDisksTests : IAsyncDisposable
 {
     private const string Token = "what the operators of this test share";
@@ -17,10 +16,12 @@ public sealed class DiscardedDisksTests : IAsyncDisposable
     private readonly List<KeyValueSilo> _all = [];
     private readonly CurrentSilos _serving = new();
     private readonly UniqueWrites _writes = new("discarded");
+    private string _secret = "what the silos of this test share";
 
     private static CancellationToken Cancelled => TestContext.Current.CancellationToken;
 
     [Fact]
+    [Trait(Procedure.Trait, "operate/old-versions.md#discarded-disks-and-silos-of-070")]
     public async Task The_old_silos_are_removed_one_by_one_and_the_next_rollout_needs_no_operator()
     {
         var earlier = await EarlierBuild.GetAsync(EarlierBuild.WithoutStopNotices, Cancelled);
@@ -47,6 +48,44 @@ public sealed class DiscardedDisksTests : IAsyncDisposable
         Assert.Empty(await _writes.FindLostAsync(_serving, Cancelled));
     }
 
+    [Fact]
+    [Trait(Procedure.Trait, "repair/set-aside.md#recover-from-the-files")]
+    public async Task A_lost_cluster_continues_from_the_files_that_a_removed_silo_has_set_aside()
+    {
+        var founders = await AddAsync(Voters, KeyValueSilo.CurrentBuild, mayFound: true);
+        var spare = await AddAsync(1, KeyValueSilo.CurrentBuild);
+        using var stop = CancellationTokenSource.CreateLinkedTokenSource(Cancelled);
+        var load = _writes.RunAsync(_serving, writers: 2, stop.Token);
+        await WaitForWritesAsync();
+        await stop.CancelAsync();
+        await load;
+
+        var removed = founders[0];
+        removed.Terminate();
+        await Eventually.HoldsAsync(() => !removed.IsRunning, $"{removed} to end", Cancelled);
+        _all.ForEach(_serving.Remove);
+        foreach (var lost in founders.Skip(1).Concat(spare))
+            lost.Kill();
+        await removed.StartAsync();
+        var data = Path.Combine(_folder, removed.Name);
+        var setAside = Path.Combine(data, "set-aside-1");
+        await Eventually.HoldsAsync(
+            () => File.Exists(Path.Combine(setAside, "identity.key")) && File.Exists(Path.Combine(data, "identity.key")),
+            $"{removed} to set its files aside",
+            Cancelled,
+            Eventually.StartLimit);
+        removed.Kill();
+
+        var copy = NameOf(_all.Count);
+        Directory.Move(setAside, Path.Combine(_folder, copy));
+        var step = Procedure.Steps[TestContext.Current.Test!.Traits[Procedure.Trait].Single()].Single();
+        (await ToolRun.InShellAsync(string.Join(' ', step.Fill(("COPY", copy))), _folder, removed.Address, Token)).Done();
+        _secret = "the secret after the recovery";
+        var recovered = await AddAsync(1, KeyValueSilo.CurrentBuild);
+        await AssertOnlyMembersAsync([.. recovered, .. await AddAsync(Voters - 1, KeyValueSilo.CurrentBuild)]);
+        Assert.Empty(await _writes.FindLostAsync(_serving, Cancelled));
+    }
+
     public async ValueTask DisposeAsync()
     {
         foreach (var silo in _all)
@@ -56,6 +95,8 @@ public sealed class DiscardedDisksTests : IAsyncDisposable
         else
             Directory.Delete(_folder, recursive: true);
     }
+
+    private static string NameOf(int index) => $"silo{index}";
 
     private Task WaitForWritesAsync() => _writes.WaitForAsync(_writes.AcknowledgedCount + 20, Cancelled);
 
@@ -100,19 +141,19 @@ public sealed class DiscardedDisksTests : IAsyncDisposable
     }
 
     /// <summary>Starts silos, and waits until they are ready. Those of this build have the options for discarded disks.</summary>
-    private async Task<KeyValueSilo[]> AddAsync(int count, string program)
+    private async Task<KeyValueSilo[]> AddAsync(int count, string program, bool mayFound = false)
     {
         var names = _ports.Take(_all.Count + count).Select(ports => $"127.0.0.1:{ports[3]}");
         var settings = new Dictionary<string, string>
         {
             ["Orleans__Replication__Discovery"] = string.Join(',', names),
-            ["Orleans__Replication__ClusterSecret"] = "what the silos of this test share",
+            ["Orleans__Replication__ClusterSecret"] = _secret,
             ["Orleans__Replication__AdminToken"] = Token,
         };
         if (program == KeyValueSilo.CurrentBuild)
         {
             settings["Orleans__Replication__DisposableDataDirectory"] = "true";
-            settings["Orleans__Replication__RequireExistingCluster"] = "true";
+            settings["Orleans__Replication__RequireExistingCluster"] = $"{!mayFound}";
         }
 
         KeyValueSilo[] added = [.. Enumerable.Range(_all.Count, count).Select(index => Create(index, program, settings))];
@@ -125,7 +166,7 @@ public sealed class DiscardedDisksTests : IAsyncDisposable
 
     private KeyValueSilo Create(int index, string program, Dictionary<string, string> settings)
     {
-        var name = $"silo{index}";
+        var name = NameOf(index);
         var ports = _ports[index];
         string[] arguments =
         [

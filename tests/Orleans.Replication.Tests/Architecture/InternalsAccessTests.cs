@@ -32,7 +32,7 @@ public sealed partial class InternalsAccessTests
         "StoredMembers.cs: NonPublic", "StoredMembers.cs: GetMember", "StoredMembers.cs: GetProperty",
         "ObjectJson.cs: StoredMembers.Own", "ObjectJson.cs: GetField", "ObjectJson.cs: GetProperty",
         "StateMethod.cs: NonPublic", "Immutability.cs: StoredMembers.Own",
-        "JsonProbe.cs: GetType", "JsonMember.cs: GetMember", "JsonMember.cs: StoredMembers.Own",
+        "MovedTypes.cs: GetType", "JsonProbe.cs: GetType", "JsonMember.cs: GetMember", "JsonMember.cs: StoredMembers.Own",
         // Whether a grain overrides a protected method.
         "DeclaredContracts.cs: NonPublic",
         // Our own generic methods.

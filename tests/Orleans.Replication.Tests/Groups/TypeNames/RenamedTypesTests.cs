@@ -95,7 +95,8 @@ public sealed class RenamedTypesTests(RenamedTypesTests.Silo silo) : IClassFixtu
         Assert.Contains($"{Here}Jar had this name before", error.Message, StringComparison.Ordinal);
         Assert.IsType<Mug>((await WriteAndReadAsync(new Shelf { Goods = new Mug() })).Goods);
 
-        // Only the former class fits here.
+        // Only the former class fits here. The first write of a class is read back, so it must have its own name.
+        await WriteAndReadAsync(new Jar { Label = "jam" });
         Assert.Equal("jam", (await WriteAndReadAsync(new Jar { Label = "jam" }, (Here + "Jar", Here + "Pot"))).Label);
     }
 
