@@ -78,8 +78,16 @@ internal sealed class ClusterSurvey(
             Writes = [.. findings.Writes()],
             Alarms = [.. findings.Alarms(groups, shardsProblem).Concat(streamAlarms).OrderByDescending(alarm => alarm.IsFailure)],
             Streams = [.. providers.Select(one => new StreamView(one.Name, one.OldestSeconds, one.Skipped, one.AwaitedClasses))],
-            Indexes = [.. declared.Indexes.Select(
+            Indexes = [.. declared.Indexes.Where(one => StateTrigger.NameIn(one.Name) is null).Select(
                 one => new IndexView(one.Name, one.GrainType, one.StateName, one.Phase, one.Done, one.Problem))],
+            Triggers =
+            [
+                .. from one in declared.Indexes
+                   let name = StateTrigger.NameIn(one.Name)
+                   where name is not null
+                   let since = one.Due?.SinceTicks > 0 ? new DateTimeOffset(one.Due.SinceTicks, TimeSpan.Zero) : default(DateTimeOffset?)
+                   select new TriggerView(name, one.GrainType, one.StateName, one.Due?.Count, one.Due?.IsCapped ?? false, since, one.Problem),
+            ],
             Expiries =
             [
                 .. declared.Expiries.Select(

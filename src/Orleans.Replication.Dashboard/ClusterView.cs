@@ -26,6 +26,8 @@ internal sealed record ClusterView(string Cluster, DateTimeOffset Time)
 
     public IReadOnlyList<IndexView> Indexes { get; init; } = [];
 
+    public IReadOnlyList<TriggerView> Triggers { get; init; } = [];
+
     public IReadOnlyList<ExpiryView> Expiries { get; init; } = [];
 
     public IReadOnlyList<WriteView> Writes { get; init; } = [];
@@ -52,6 +54,10 @@ internal sealed record MoveView(string Name, string From, string To, string Phas
 internal sealed record StreamView(string Name, double OldestSeconds, long Skipped, IReadOnlyList<string> AwaitedClasses);
 
 internal sealed record IndexView(string Name, string GrainType, string State, string Phase, long RecordsRead, string Problem);
+
+/// <param name="Due">Null while the index of the trigger is incomplete.</param>
+internal sealed record TriggerView(
+    string Name, string GrainType, string State, long? Due, bool IsCapped, DateTimeOffset? DueSince, string Problem);
 
 internal sealed record ExpiryView(string GrainType, string State, double PeriodSeconds, long Deleted, string Problem);
 

@@ -127,6 +127,21 @@ public sealed class TestReplicas
         return await _restart((InProcessSiloHandle)silo).ConfigureAwait(false);
     }
 
+    /// <summary>
+    /// Waits until no state is due for any trigger, and all calls of triggers have returned. That includes the states that
+    /// those calls have made due. With a fake clock, call it after <c>Advance</c>.
+    /// </summary>
+    /// <param name="cancellationToken">Cancels the waiting.</param>
+    /// <exception cref="InvalidOperationException">
+    /// No running silo declares a trigger; or a trigger is paused; or its calls have left a state due for half a minute.
+    /// </exception>
+    /// <exception cref="TimeoutException">States were still due after three minutes.</exception>
+    public Task WaitForTriggersAsync(CancellationToken cancellationToken = default)
+    {
+        var wait = new TriggerWait(() => Running().Select(silo => silo.SiloHost.Services));
+        return Waiting.UntilAsync(() => $"no trigger is due. {wait.Obstacle}", () => wait.IsOverAsync(cancellationToken), cancellationToken);
+    }
+
     private static async Task<bool> ConfirmAsync(RaftGroup replica, CancellationToken cancellationToken)
     {
         try

@@ -86,7 +86,8 @@ internal sealed class ImportCommand : WritingCommand
         var write = new ImportRun(client, Input, writing, fromLine) { Changed = List };
         await WriteAsync(client, write, check, TimeOf(Input.Summary), modes.FirstOrDefault(_keep), cancellationToken)
             .ConfigureAwait(false);
-        return Finish(write, keeps, request.IfUnchanged, arguments, report);
+        var exitCode = Finish(write, keeps, request.IfUnchanged, arguments, report);
+        return await CheckUniqueAsync(exitCode, client, arguments, cancellationToken).ConfigureAwait(false);
     }
 
     private static int Finish(ImportRun write, bool keeps, bool ifUnchanged, ParseResult arguments, Report report)

@@ -12,6 +12,7 @@ internal sealed class IndexesCommand : RemoteCommand
     public IndexesCommand() : base("indexes", "Lists the indexes of states, with the progress of their builds.")
     {
         Subcommands.Add(new IndexFindCommand());
+        Subcommands.Add(new IndexDuplicatesCommand());
         Subcommands.Add(new IndexRebuildCommand());
     }
 
@@ -34,7 +35,7 @@ internal sealed class IndexesCommand : RemoteCommand
                     one.Name, ListedText.Of(one.GrainType), ListedText.Of(one.StateName), one.KeyKind, one.Phase,
                     FormattableString.Invariant($"{one.ReadyGroups} of {one.Groups}"),
                         one.Done.ToString("N0", CultureInfo.InvariantCulture)]));
-            foreach (var index in indexes.Where(one => one.Problem.Length > 0))
+            foreach (var index in indexes.Where(one => one.Problem.Length > 0 || RulesText.IsTrigger(one)))
                 people.Line(RulesText.Describe(index));
         });
         return ExitCodes.Done;
@@ -122,13 +123,43 @@ internal sealed class IndexFindCommand : RemoteCommand
     }
 }
 
+/// <summary><c>indexes duplicates</c>: lists the keys that several states have.</summary>
+internal sealed class IndexDuplicatesCommand : RemoteCommand
+{
+    private const string Text = """
+        Lists each key of an index that several states have. Prints the key and a grain id in each line.
+
+        Exits with 1 if there is such a key. It reads the whole index.
+        """;
+
+    private readonly Argument<string> _index = new("INDEX") { Description = "The name of the index." };
+
+    public IndexDuplicatesCommand() : base("duplicates", Text) => Arguments.Add(_index);
+
+    protected override async Task<int> AskAsync(
+        AdminClient client, ParseResult arguments, Report report, CancellationToken cancellationToken)
+    {
+        var hasFound = false;
+        await foreach (var (key, grain) in DuplicateKeys.ListAsync(client, arguments.GetRequiredValue(_index), cancellationToken)
+            .ConfigureAwait(false))
+        {
+            hasFound = true;
+            report.WriteLine(new { Key = JsonNode.Parse(key), Grain = grain }, () => $"{DataFiles.Printable(key)}\t{grain}");
+        }
+
+        if (!hasFound)
+            await arguments.InvocationConfiguration.Error.WriteLineAsync("No key belongs to several states.").ConfigureAwait(false);
+        return hasFound ? ExitCodes.NotDone : ExitCodes.Done;
+    }
+}
+
 /// <summary><c>indexes rebuild</c>: erases an index, and builds it again.</summary>
 internal sealed class IndexRebuildCommand : RemoteCommand
 {
     private const string Text = """
         Erases an index, and builds it again from the states, in the background.
 
-        Queries of this index fail until it is ready again. Writes go on.
+        Queries of this index fail until it is ready again. Writes go on, unless they add a key to a unique index.
         """;
 
     private readonly Argument<string> _index = new("INDEX") { Description = "The name of the index." };

@@ -2,7 +2,7 @@ using Orleans.Replication.Cluster.Messages;
 
 namespace Orleans.Replication.Cli;
 
-/// <summary>Indexes and rules of expiry, as <c>status</c> and their own commands show them.</summary>
+/// <summary>Indexes, triggers and rules of expiry, as <c>status</c> and their own commands show them.</summary>
 internal static class RulesText
 {
     public static object ToJson(IndexStatus index) => new
@@ -16,6 +16,23 @@ internal static class RulesText
         index.Groups,
         index.ReadyGroups,
         RecordsRead = index.Done,
+        Problem = index.Problem.Length > 0 ? index.Problem : null,
+        Unique = index.IsUnique,
+    };
+
+    public static bool IsTrigger(IndexStatus index) => StateTrigger.NameIn(index.Name) is not null;
+
+    /// <remarks>The number of due states is null while it is unknown.</remarks>
+    public static object TriggerToJson(IndexStatus index) => new
+    {
+        Name = StateTrigger.NameIn(index.Name),
+        index.Provider,
+        index.GrainType,
+        State = index.StateName,
+        Due = index.Due?.Count,
+        IsCapped = index.Due?.IsCapped ?? false,
+        DueSince = SinceOf(index.Due),
+        index.Due?.HasLater,
         Problem = index.Problem.Length > 0 ? index.Problem : null,
     };
 
@@ -36,8 +53,10 @@ internal static class RulesText
         Problem = rule.Problem.Length > 0 ? rule.Problem : null,
     };
 
-    public static string Describe(IndexStatus index) =>
-        DataFiles.Printable($"Index '{index.Name}': {index.Phase}. {index.Problem}".TrimEnd());
+    public static string Describe(IndexStatus index) => DataFiles.Printable(
+        (StateTrigger.NameIn(index.Name) is { } trigger
+            ? $"Trigger '{trigger}': {Describe(index.Due)}. {index.Problem}"
+            : $"Index '{index.Name}': {index.Phase}. {index.Problem}").TrimEnd());
 
     public static string Describe(ExpiryStatus rule) => DataFiles.Printable(
         $"State '{rule.StateName}' of '{rule.GrainType}' expires {Of(rule.PeriodTicks)} after its last write; "
@@ -54,4 +73,12 @@ internal static class RulesText
         { TotalDays: < 2 } time => FormattableString.Invariant($"{time.TotalHours:0.#} h"),
         var time => FormattableString.Invariant($"{time.TotalDays:0.#} days"),
     };
+
+    private static DateTimeOffset? SinceOf(DueStates? due) => due?.SinceTicks > 0 ? new(due.SinceTicks, TimeSpan.Zero) : null;
+
+    private static string Describe(DueStates? due) => due is null
+        ? "unknown"
+        : FormattableString.Invariant($"{(due.IsCapped ? "at least " : "")}{due.Count:N0} due")
+            + (SinceOf(due) is { } since ? FormattableString.Invariant($", since {since:u}") : "")
+            + (due.HasLater ? "; others wait for their time" : "");
 }

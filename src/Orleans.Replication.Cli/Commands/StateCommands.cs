@@ -173,7 +173,7 @@ internal sealed class StatePutCommand : WritingCommand
             people => people.Line(
                 $"Stored {StateCommands.Describe(reply)}. Its etag is "
                 + $"{reply.Import.Etag}.{StateCommands.ActivationOf(reply)}"));
-        return ExitCodes.Done;
+        return await CheckUniqueAsync(ExitCodes.Done, client, arguments, cancellationToken).ConfigureAwait(false);
     }
 }
 

@@ -108,7 +108,8 @@ internal sealed class StateRevertCommand : DataCommand
         var writes = await ConfirmAsync(plan, arguments, cancellationToken).ConfigureAwait(false);
         if (writes)
             await WriteAsync(run, plan, arguments, cancellationToken).ConfigureAwait(false);
-        return Finish(run, plan, writes, arguments, report);
+        var exitCode = Finish(run, plan, writes, arguments, report);
+        return writes ? await CheckUniqueAsync(exitCode, client, arguments, cancellationToken).ConfigureAwait(false) : exitCode;
 
         void NoteLeft(EntryId entry, RevertStep step) =>
             Note(arguments, step == RevertStep.Kept ? $"Kept with its grain: {entry}" : $"Written meanwhile, and left: {entry}");

@@ -39,6 +39,13 @@ internal abstract class DataCommand : RemoteCommand
             Note(arguments, advice);
     }
 
+    /// <summary>Ends a command that has written states. Returns its exit code, or 1 if a unique index has duplicates.</summary>
+    protected static async Task<int> CheckUniqueAsync(
+        int exitCode, AdminClient client, ParseResult arguments, CancellationToken cancellationToken) =>
+        await DuplicateKeys.CheckAsync(client, text => Note(arguments, text), cancellationToken).ConfigureAwait(false)
+            ? exitCode
+            : ExitCodes.NotDone;
+
     /// <returns>0 for <c>none</c>.</returns>
     protected static long ParseETag(string text) => text == "none" ? 0
         : VersionETag.TryParse(text, out var version) && version > 0 ? version

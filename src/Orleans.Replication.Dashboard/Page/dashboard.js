@@ -115,6 +115,13 @@ const sections = {
       index.name, index.grainType, index.state, badge(index.phase, index.phase === "ready" ? "good" : "warn"), count(index.recordsRead)])),
     view.indexes.map(index => index.problem && quiet(`${index.name}: ${index.problem}`))],
 
+  triggers: view => view.triggers?.length > 0 && [
+    heading("Triggers"),
+    table(["Trigger", "Grain type", "State", "Due since", "Due states"], 4, view.triggers.map(trigger => [
+      trigger.name, trigger.grainType, trigger.state, trigger.dueSince ? new Date(trigger.dueSince).toLocaleString() : "–",
+      trigger.due == null ? badge("unknown", "warn") : `${trigger.isCapped ? "at least " : ""}${count(trigger.due)}`])),
+    view.triggers.map(trigger => trigger.problem && quiet(`${trigger.name}: ${trigger.problem}`))],
+
   expiries: view => view.expiries?.length > 0 && [
     heading("States that expire"),
     table(["Grain type", "State", "After the last write", "Deleted"], 2, view.expiries.map(rule => [

@@ -11,6 +11,7 @@ using Orleans.Replication.Groups.States;
 using Orleans.Replication.Hosting.Health;
 using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Providers.Reminders.Moves;
+using Orleans.Replication.Providers.StateRules.Triggers;
 using Orleans.Replication.Providers.Streams;
 using Orleans.Replication.ProviderSupport;
 using Orleans.Replication.Serialization.Contracts;
@@ -68,6 +69,8 @@ internal sealed class ClaimSource(IServiceProvider services) : SiloProperties, I
         services.AddSingleton<CatalogCheck>();
         services.AddSingleton<ICatalogCheck>(provider => provider.GetRequiredService<CatalogCheck>());
         services.TryAddSingleton<IDeclaredContracts, DeclaredContracts>();
+        services.AddSingleton<ITriggerIndexes, TriggerIndexes>();
+        services.AddSingleton<TriggerNoting>();
         services.AddSingleton<ContractNoting>();
         services.AddSingleton<FormerSilos>();
         services.AddSingleton<ContractCheck>();

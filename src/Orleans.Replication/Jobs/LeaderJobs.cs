@@ -20,6 +20,9 @@ internal interface IJobSource
 
     TimeSpan FirstDelay => Interval;
 
+    /// <summary>False if this silo can never have such a job. It then runs no loop for it.</summary>
+    bool IsNeeded => true;
+
     /// <summary>The stage of the silo's start from which the jobs run.</summary>
     int Stage => ServiceLifecycleStage.Active;
 
@@ -65,7 +68,7 @@ internal sealed class LeaderJobs(
 
     public void Participate(ISiloLifecycle lifecycle)
     {
-        foreach (var source in sources)
+        foreach (var source in sources.Where(one => one.IsNeeded))
             loops.Subscribe(lifecycle, source.Name, source.Stage, stopping => RunAsync(source, stopping));
     }
 

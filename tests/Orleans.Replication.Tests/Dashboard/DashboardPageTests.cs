@@ -28,6 +28,7 @@ public sealed class DashboardPageTests
         silos.Configure = silo => silo.AddRaftStreams("events").AddRaftGrainStorage("PubSubStore")
             .AddRaftGrainStorage(Notes.Provider)
             .AddStateIndex(new StateIndex<Note, string>("by-text", "textnote", "note", note => $"{note.Text}"))
+            .AddStateTrigger(new StateTrigger<Note, ITextNote>("never", "textnote", "note", when: _ => false, call: note => note.Read()))
             .ExpireState<TextNoteGrain>("note", afterLastWrite: TimeSpan.FromDays(30));
         var configure = silos.Configure;
         silos.Configure = silo => configure(silo).ConfigureServices(services =>
@@ -43,6 +44,7 @@ public sealed class DashboardPageTests
         await browser.WaitForAsync("#usage", Markup);
         await browser.WaitForAsync("#writes", "flush");
         await browser.WaitForAsync("#indexes", "ready");
+        await browser.WaitForAsync("#triggers", "0");
         await browser.WaitForAsync("#expiries", "30 days");
         Assert.DoesNotContain("ago", await browser.Page.InnerTextAsync("#expiries"), StringComparison.Ordinal);
         await browser.WaitForAsync("#verdict", "Healthy");

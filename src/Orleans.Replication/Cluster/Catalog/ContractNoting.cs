@@ -17,6 +17,7 @@ namespace Orleans.Replication.Cluster.Catalog;
 /// <param name="host">Null on a silo without a replica.</param>
 internal sealed partial class ContractNoting(
     DataRoutes routes,
+    TriggerNoting triggers,
     IOptions<RaftReplicationOptions> options,
     [SiloClock] TimeProvider time,
     ILoggerFactory loggers,
@@ -31,6 +32,7 @@ internal sealed partial class ContractNoting(
     private readonly ServedContracts? _folder = host is null ? null : new(options.Value.DataDirectory);
     private readonly HashSet<StateAddress> _reported = [];
     private readonly HashSet<StateAddress> _warnedOfReturn = [];
+    private readonly HashSet<TriggerNote> _warnedOfTriggers = [];
 
     /// <summary>A start judges several times, and most states have the same record each time.</summary>
     private readonly ConcurrentDictionary<StateAddress, ContractVerdict> _verdicts = [];
@@ -66,9 +68,11 @@ internal sealed partial class ContractNoting(
     }
 
     /// <summary>True if a contract that has not served has a break. Assumes that each state has records.</summary>
-    public bool HasBreak(IReadOnlyList<DeclaredContract> states, NotedContracts noted) =>
-        FindRefused(Judge(states.Where(own => !ContractRules.HasServed(noted.States.GetValueOrDefault(own.Address), own.Hash)), noted))
-            .Count > 0;
+    public bool HasBreak(IReadOnlyList<DeclaredContract> states, NotedContracts noted)
+    {
+        var unknown = states.Where(own => !ContractRules.HasServed(noted.States.GetValueOrDefault(own.Address), own.Hash));
+        return FindRefused(AddBreaks(Judge(unknown, noted), triggers.FindDropped(noted))).Count > 0;
+    }
 
     /// <summary>True if this start has noted all states of a result of <see cref="IDeclaredContracts.Describe"/>.</summary>
     public bool HasNoted(IReadOnlyList<DeclaredContract> described) => _atStart is not null && _notedCount == described.Count;
@@ -115,15 +119,16 @@ internal sealed partial class ContractNoting(
             var left = described.Skip(_notedCount).ToList();
             while (true)
             {
-                (noted, var verdicts) = await JudgeAsync(left, mayRefuse, cancellationToken).ConfigureAwait(false);
+                (noted, var verdicts, var judged) = await JudgeAsync(left, mayRefuse, cancellationToken).ConfigureAwait(false);
 
                 // A silo without a replica does not know the cluster version. The silos with replicas begin the table.
                 if (host is null && noted.Version == 0 && verdicts.Count > 0)
                     return false;
                 var planned = Plan(verdicts);
-                if (planned.Count == 0 && (noted.Version > 0 || host is null))
+                var notes = Plan(judged, noted);
+                if (planned.Count + notes.Count == 0 && (noted.Version > 0 || host is null))
                     break;
-                if (await TryWriteAsync(noted, planned, cancellationToken).ConfigureAwait(false))
+                if (await TryWriteAsync(noted, [.. planned.Select(one => one.Change), .. notes], cancellationToken).ConfigureAwait(false))
                     left = [.. left.ExceptBy(planned.Select(one => one.Address), own => own.Address)];
             }
         }
@@ -171,19 +176,23 @@ internal sealed partial class ContractNoting(
             _waived.Remove(address);
     }
 
+    private static List<ContractVerdict> AddBreaks(List<ContractVerdict> verdicts, IEnumerable<TriggerNote> dropped) =>
+        dropped.Aggregate(verdicts, (all, trigger) => all.ConvertAll(trigger.Judge));
+
     /// <returns>True if the break is noted, or if another build has become current.</returns>
     private async Task<bool> TryOpenAsync(ContractVerdict waived, CancellationToken cancellationToken)
     {
         var noted = await ContractTable.ReadAsync(Group, cancellationToken).ConfigureAwait(false);
         if (noted.States.GetValueOrDefault(waived.Own.Address) is not { Break: null } state || state.Current != waived.Own.Hash)
             return true;
-        return await TryWriteAsync(noted, Plan([waived with { Noted = state }]), cancellationToken).ConfigureAwait(false);
+        var planned = Plan([waived with { Noted = state }]);
+        return await TryWriteAsync(noted, planned.ConvertAll(one => one.Change), cancellationToken).ConfigureAwait(false);
     }
 
     /// <returns>False if the table has changed since it was read.</returns>
-    private async Task<bool> TryWriteAsync(NotedContracts noted, List<PlannedNote> planned, CancellationToken cancellationToken)
+    private async Task<bool> TryWriteAsync(NotedContracts noted, List<ContractTable.Change> changes, CancellationToken cancellationToken)
     {
-        var command = ContractTable.ToCommand(noted, planned.ConvertAll(one => one.Change));
+        var command = ContractTable.ToCommand(noted, changes);
         return (await Group.ProposeAsync(command, cancellationToken).ConfigureAwait(false)).Status == CommandStatus.Ok;
     }
 
@@ -216,11 +225,12 @@ internal sealed partial class ContractNoting(
         return broken.Count == 0 ? broken : [.. broken.ExceptBy(_folder?.Read() ?? [], verdict => verdict.Own.Hash)];
     }
 
-    private async Task<(NotedContracts Noted, List<ContractVerdict> Verdicts)> JudgeAsync(
-        IEnumerable<DeclaredContract> states, bool mayRefuse, CancellationToken cancellationToken)
+    private async Task<(NotedContracts Noted, List<ContractVerdict> Verdicts, List<TriggerVerdict> Triggers)> JudgeAsync(
+        IReadOnlyList<DeclaredContract> states, bool mayRefuse, CancellationToken cancellationToken)
     {
         var noted = await ContractTable.ReadAsync(Group, cancellationToken).ConfigureAwait(false);
-        var verdicts = Judge(states, noted);
+        var judged = await triggers.JudgeAsync(noted, states, cancellationToken).ConfigureAwait(false);
+        var verdicts = AddBreaks(Judge(states, noted), judged.Where(one => one.IsDroppedEarly).Select(one => one.Trigger));
         var broken = verdicts.Where(verdict => verdict.Break is not null).Select(verdict => verdict.Own).ToList();
         var found = await new RecordSearch(routes, time).SearchAsync(broken, cancellationToken).ConfigureAwait(false);
         for (var i = 0; i < verdicts.Count; i++)
@@ -233,7 +243,7 @@ internal sealed partial class ContractNoting(
         }
 
         if (!mayRefuse || FindRefused(verdicts) is not [_, ..] refused)
-            return (noted, verdicts);
+            return (noted, verdicts, judged);
         var breaks = refused.Select((one, i) => ContractRules.Describe(one.Own.Address, one.Break!, Permits.Count + i));
         throw new ReplicationConfigurationException(
             $"This silo does not start, because of {nameof(RaftReplicationOptions.RefuseBreakingChanges)}. "
@@ -266,6 +276,17 @@ internal sealed partial class ContractNoting(
         }
 
         return planned;
+    }
+
+    /// <summary>Returns the changes of the notes of triggers, and warns of each trigger that this build drops too early.</summary>
+    private List<ContractTable.Change> Plan(List<TriggerVerdict> verdicts, NotedContracts noted)
+    {
+        foreach (var verdict in verdicts.Where(one => one.IsDroppedEarly && _warnedOfTriggers.Add(one.Trigger)))
+            LogBreak(verdict.Trigger.DescribeDropped());
+
+        // A silo without a replica may remove no record.
+        var permitted = verdicts.Where(one => one.MayWait || host is not null);
+        return [.. permitted.Select(one => one.Trigger.ToChange(noted, one.MayWait)).OfType<ContractTable.Change>()];
     }
 
     [LoggerMessage(Level = LogLevel.Warning, Message = "{Break}")]

@@ -11,6 +11,13 @@ using Orleans.Replication.Raft;
 
 namespace Orleans.Replication.Cluster.Moves;
 
+/// <summary>Knows the features that need the data of a provider in one group.</summary>
+internal interface IShardObstacles
+{
+    /// <summary>Explains why a provider cannot be in a shard set; null if it can.</summary>
+    string? Find(string provider);
+}
+
 /// <summary>Answers <c>orleans-replication move</c>. It only changes the catalog: the cluster runs the move.</summary>
 internal sealed partial class MoveCommands(
     ILocalReplicas host, DataRoutes routes, IOptions<RaftReplicationOptions> options,
@@ -85,6 +92,8 @@ internal sealed partial class MoveCommands(
             .FirstOrDefault(place => place.Count == 0 && host.Find(place.Name) is null).Name is { } absent)
             throw MovePlan.Refuse(
                 $"This silo has no group '{absent}'. Add it to the {nameof(RaftReplicationOptions.Groups)} of all silos.");
+        if (move.ToCount > 0 && services.GetService<IShardObstacles>()?.Find(layout.Name) is { } obstacle)
+            throw MovePlan.Refuse(obstacle);
         if (plan.Set is not null)
             await RequireLastingDisksAsync(cancellationToken).ConfigureAwait(false);
         var map = ShardMaps.Find(Cluster, move.To)?.Map;

@@ -4,6 +4,7 @@ using Orleans.Replication.Groups;
 using Orleans.Replication.Model;
 using Orleans.Replication.Providers.StateRules.Expiry;
 using Orleans.Replication.Providers.StateRules.Indexes;
+using Orleans.Replication.Providers.StateRules.Triggers;
 using Orleans.Replication.Raft;
 
 namespace Orleans.Replication.Providers.StateRules;
@@ -13,7 +14,7 @@ namespace Orleans.Replication.Providers.StateRules;
 /// with their states, so it sends no request if there are none.
 /// </summary>
 internal sealed class RuleSurvey(
-    IReplicationHost host, DeclaredRules own, SiloRules silos, StatePlaces places, DataRoutes routes,
+    IReplicationHost host, DeclaredRules own, SiloRules silos, StatePlaces places, DataRoutes routes, VersionTimes versions,
     [SiloClock] TimeProvider time)
 {
     /// <summary><c>status</c> and the dashboard must answer without a majority too.</summary>
@@ -54,9 +55,11 @@ internal sealed class RuleSurvey(
             StateName = index.Source.StateName,
             KeyKind = index.Codec,
             Groups = places.GroupsOf(index.Source).Count,
+            IsUnique = Array.Exists(own.Unique, one => one.Id == index.Id),
         };
-        var (parts, failure) =
-            await AskAsync(index.Source, (group, stop) => IndexPart.ReadAsync(group, index, null, stop), cancellationToken)
+        var count = StateTrigger.NameIn(index.Name) is null ? null : new DueCount(index, status.Groups, versions, time.GetUtcNow());
+        var (parts, failure) = await AskAsync(
+            index.Source, (group, stop) => count?.ReadAsync(group, stop) ?? IndexPart.ReadAsync(group, index, null, stop), cancellationToken)
             .ConfigureAwait(false);
         (status.ReadyGroups, status.Done) =
             (parts.Count(part => part.Header?.Phase == IndexPhase.Ready), parts.Sum(part => part.Header?.Done ?? 0));
@@ -68,6 +71,9 @@ internal sealed class RuleSurvey(
             : parts.Count == 0 || parts.Exists(part => part.Header is null) ? ("waiting", awaited ?? gap ?? "")
             : parts.Exists(part => part.Header!.Phase == IndexPhase.Dropped) ? ("dropped", awaited ?? gap ?? "")
             : (status.ReadyGroups < parts.Count ? "building" : gap is null ? "ready" : "partial", gap ?? "");
+
+        // A zero must prove that no state is due.
+        status.Due = status.Phase == "ready" ? count?.Result : null;
         return status;
     }
 

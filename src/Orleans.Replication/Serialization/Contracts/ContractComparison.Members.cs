@@ -117,7 +117,12 @@ internal sealed partial class ContractComparison
 
             // A member that only computes its value has vanished too.
             if (stored is { IsRetired: true } or { IsObsolete: true } && member.Type.IsComputed)
+            {
+                if (!stored.Type.IsComputed)
+                    Vanish(stored, now, path);
                 continue;
+            }
+
             if (member.IsRequired && stored is not { IsRequired: true, IsRetired: false })
                 Break(inner, "is required, so a record without it cannot be read. Make it optional.");
             if (!member.Type.IsComputed && stored is null or { IsRetired: true } or { Type.IsComputed: true })

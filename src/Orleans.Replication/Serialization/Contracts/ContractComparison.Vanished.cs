@@ -21,6 +21,8 @@ internal sealed partial class ContractComparison
     /// <summary>Keeps a member that only the former build has for <see cref="JudgeVanished"/>.</summary>
     private void Vanish(MemberContract member, TypeContract now, MemberPath path)
     {
+        if (!member.IsRetired)
+            _found.Removed.Add($"{path.To(member.Name)}");
         if (member is { IsRetired: false, IsObsolete: false })
             _vanished.Add(new(member, now, path));
     }

@@ -47,6 +47,9 @@ internal sealed record ContractVerdict(DeclaredContract Own, NotedContract? Note
 {
     /// <summary>For a build that has served: the members that it reads, and that a later build had removed. Otherwise null.</summary>
     public string? Returned { get; init; }
+
+    /// <summary>For a build that has not served: the members that it removes. Otherwise null.</summary>
+    public string? Removed { get; init; }
 }
 
 /// <summary>The rules for the start of a silo, as pure functions (docs/build/changing-classes.md).</summary>
@@ -57,7 +60,7 @@ internal static class ContractRules
 
     private const int MaxBreaks = 8;
     private const int MaxBreakLength = 4000;
-    private const int MaxReturned = 5;
+    private const int MaxMembers = 5;
 
     /// <summary>A build that has served has no new break: a rollback and a restart must always work.</summary>
     public static bool HasServed(NotedContract? noted, long hash) => noted?.Served.Contains(hash) == true;
@@ -77,8 +80,11 @@ internal static class ContractRules
         var text = found.Summary.Length > MaxBreakLength ? $"{found.Summary[..MaxBreakLength]}…" : found.Summary;
         return new(own, noted, isOpen ? new(own.Hash, own.Permit, text) : null, retired.AddTo(contract))
         {
-            Returned = hasServed && found.Returned.Count > 0 ? string.Join(", ", found.Returned.Distinct().Take(MaxReturned)) : null,
+            Returned = hasServed ? List(found.Returned) : null,
+            Removed = hasServed ? null : List(found.Removed),
         };
+
+        static string? List(List<string> members) => members.Count > 0 ? string.Join(", ", members.Distinct().Take(MaxMembers)) : null;
     }
 
     /// <summary>Describes each provider whose states no contract can check.</summary>

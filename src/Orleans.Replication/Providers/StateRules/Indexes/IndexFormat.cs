@@ -47,8 +47,10 @@ internal sealed record IndexHeader(string Name, StateSource Source, string Codec
     }
 
     /// <summary>Reads the local replica.</summary>
-    public static IndexHeader? Find(Raft.RaftGroup group, string name) =>
-        new IndexKeys(name).Header is var key && group.GetReader(IndexTable.TableName).TryGet(key, out var record)
+    public static IndexHeader? Find(Raft.RaftGroup group, string name) => Find(group.GetReader(IndexTable.TableName), name);
+
+    public static IndexHeader? Find(Raft.IStateReader table, string name) =>
+        new IndexKeys(name).Header is var key && table.TryGet(key, out var record)
             ? Decode(key, record.Value, record.Version)
             : null;
 

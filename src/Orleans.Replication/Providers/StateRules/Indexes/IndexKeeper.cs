@@ -47,7 +47,10 @@ internal sealed partial class IndexKeeper(
     public IEnumerable<LeaderJob> FindDue(LedGroup led) =>
         own.Indexes.Select(index => index.Index.Name).Concat(
             IndexHeader.AllIn(led.Group.GetReader(TableName)).Select(header => header.Name))
-            .Select(name => new LeaderJob($"Index '{name}'", run => RunAsync(run, name)));
+            .Select(name => new LeaderJob(SubjectOf(name), run => RunAsync(run, name)));
+
+    private static string SubjectOf(string index) =>
+        StateTrigger.NameIn(index) is { } trigger ? $"The index of trigger '{trigger}'" : $"Index '{index}'";
 
     /// <summary>
     /// Returns the next step of a build. The header was read first, so each state that the scan misses was written

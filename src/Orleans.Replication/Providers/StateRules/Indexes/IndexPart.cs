@@ -12,8 +12,11 @@ internal sealed record IndexPart(IndexHeader? Header, List<byte[]> Positions, st
     /// <summary>The group's version at which the positions were read.</summary>
     public long Version { get; private init; }
 
+    /// <summary>The lowest version among the entries that were read; the maximum if there are none.</summary>
+    public long OldestVersion { get; private init; }
+
     public static string NotCreated(string group) =>
-        $"Group '{group}' does not have it yet. It is created once all silos with replicas call AddStateIndex, the cluster "
+        $"Group '{group}' does not have it yet. It is created once all silos with replicas declare it, the cluster "
         + $"version is {SiloRules.SinceVersion}, and no migration copies its states. 'orleans-replication "
         + "indexes' shows what it waits for.";
 
@@ -30,17 +33,25 @@ internal sealed record IndexPart(IndexHeader? Header, List<byte[]> Positions, st
         };
         var (header, positions, gap) = (default(IndexHeader), new List<byte[]>(), default(string));
         var counter = 0L;
+        var oldest = long.MaxValue;
         await foreach (var page in group.ScanAsync(scan, cancellationToken).ConfigureAwait(false))
         {
             counter = page.Counter;
             foreach (var (key, version, value, _) in page.Records)
             {
                 if (key.Span.SequenceEqual(head.First.Span))
+                {
                     header = IndexHeader.Decode(key.Span, value, version);
+                }
                 else if (key.Span.StartsWith(skipped.First.Span))
+                {
                     gap = $"It has skipped a state. {FieldReader.Record(value).Text()}";
+                }
                 else
+                {
                     positions.Add(key[index.Keys.PrefixBytes..].ToArray());
+                    oldest = Math.Min(oldest, version);
+                }
             }
         }
 
@@ -54,6 +65,6 @@ internal sealed record IndexPart(IndexHeader? Header, List<byte[]> Positions, st
             _ => new(header, [],
                 $"Group '{group.Name}' erases it, for a rebuild or after a rollback. It returns if all silos declare it."),
         };
-        return part with { Version = counter };
+        return part with { Version = counter, OldestVersion = oldest };
     }
 }
