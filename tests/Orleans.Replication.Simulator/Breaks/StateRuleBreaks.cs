@@ -1,6 +1,11 @@
+using System.Runtime.CompilerServices;
+using HarmonyLib;
 using Orleans.Replication.Groups;
+using Orleans.Replication.Model;
 using Orleans.Replication.Providers.StateRules.Expiry;
 using Orleans.Replication.Providers.StateRules.Indexes;
+using Orleans.Replication.Providers.StateRules.Triggers;
+using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Raft.StateMachine;
 using Orleans.Replication.Simulator.Applications;
@@ -8,10 +13,12 @@ using static Orleans.Replication.Simulator.Breaks;
 
 namespace Orleans.Replication.Simulator;
 
-/// <summary>One break for each invariant of indexes (SAFETY 29) and of expiry (SAFETY 30).</summary>
+/// <summary>One break for each invariant of indexes (SAFETY 29, 42), of expiry (SAFETY 30) and of triggers (SAFETY 41).</summary>
 internal static class StateRuleBreaks
 {
     private const string World = "rules";
+
+    private static readonly ConditionalWeakTable<TriggerEntries, object> Swept = [];
 
     public static IEnumerable<Break> All =>
     [
@@ -47,11 +54,40 @@ internal static class StateRuleBreaks
             Of(nameof(Expiry.A_write_between_the_search_and_the_deletion_keeps_the_state), nameof(Expiry))),
         new("expiry: marks outlast a move", typeof(ExpiryClock), nameof(ExpiryClock.After), nameof(KeepMarks),
             Of(nameof(Expiry.A_moved_state_is_not_judged_by_the_marks_of_its_new_group), nameof(Expiry))),
+        new("trigger: a commit wakes nobody", typeof(TriggerRun), "Offer", nameof(Nothing), "triggers")
+        {
+            Rule = SenderCluster.Delivered,
+        },
+        new("trigger: no sweep after an election", typeof(TriggerEntries), nameof(TriggerEntries.ListAsync), nameof(NoFirstSweep), "triggers")
+        {
+            Rule = SenderCluster.Delivered,
+        },
+        new("unique: the entries under way are ignored", typeof(AddedKey), nameof(AddedKey.RequireSingle), nameof(OnlyApplied), "triggers")
+        {
+            Rule = TriggersWorld.OneOwner,
+        },
     ];
 
     private static string Of(string scenario, string type = nameof(Indexes)) => $"{type}.{scenario}";
 
     private static bool Nothing() => false;
+
+    private static bool NoFirstSweep(TriggerEntries __instance, DateTimeOffset from, ref IAsyncEnumerable<GrainId> __result) =>
+        from != DateTimeOffset.MinValue || !Swept.TryAdd(__instance, new()) || Return(AsyncEnumerable.Empty<GrainId>(), out __result);
+
+    private static bool OnlyApplied(ref AddedKey __instance, IStateReader entries)
+    {
+        var store = Traverse.Create(entries).Field<StateStore>("<store>P").Value;
+        var applied = new TableReader(store, StateKeys.Table(IndexTable.TableName));
+        var name = __instance.Index.Index.Name;
+
+        // An index that is not ready keeps its own refusal.
+        if (IndexHeader.Find(entries, name) is not { Phase: IndexPhase.Ready })
+            return true;
+        return applied.Scan(new IndexKeys(name).Entry(IndexKeys.PositionOf(__instance.Key, []))).Any()
+            ? throw new CommandRefusedException(new($"{RefusalCodes.DuplicateText}{name}'.", Code: 0))
+            : false;
+    }
 
     private static bool OnlyCommands(IAccompaniedCommand command) => !command.IsLoad;
 

@@ -56,7 +56,7 @@ internal sealed class GroupsWorld
 
     private string AnyGroup => _sim.Pick([.. _cluster.Groups.Keys]);
 
-    [World("groups", share: 7)]
+    [World("groups", share: 6)]
     public static Task RunAsync(Simulation sim) => new GroupsWorld(sim).RunAsync();
 
     private async Task RunAsync()

@@ -5,6 +5,9 @@ internal interface IDevice : IGrainWithStringKey
     /// <summary>Stores the status <c>Active</c>, and returns the etag.</summary>
     Task<string?> Activate();
 
+    /// <summary>Stores a state with default values.</summary>
+    Task Reset();
+
     Task<string> ReadStatus();
 }
 
@@ -56,6 +59,12 @@ internal static class DeviceBuilds
             state.State = active;
             await state.WriteStateAsync();
             return state.Etag;
+        }
+
+        public Task Reset()
+        {
+            state.State = Activator.CreateInstance<TState>();
+            return state.WriteStateAsync();
         }
 
         public Task<string> ReadStatus() => Task.FromResult($"{typeof(TState).GetProperty("Status")!.GetValue(state.State)}");

@@ -60,6 +60,12 @@ internal sealed class DeviceCluster(Simulation sim, Deployment deployment)
 
     public Task ActivateAsync() => CallAsync(device => device.Activate());
 
+    public Task ResetAsync() => CallAsync(async device =>
+    {
+        await device.Reset();
+        return true;
+    });
+
     public async Task RequireActiveAsync()
     {
         var status = await CallAsync(device => device.ReadStatus());

@@ -69,6 +69,12 @@ internal sealed record Settings(OtherStore OldStore, OtherStore NextStore)
     /// <summary>The class of the grain type of <see cref="IDevice"/>; null for a build without it.</summary>
     public Type? DeviceClass { get; init; }
 
+    /// <summary>The receiver of the messages of <see cref="ISender"/> grains; null for a build without them.</summary>
+    public Mailbox? Mailbox { get; init; }
+
+    /// <summary>The triggers and indexes that the build declares for those grains.</summary>
+    public SenderRules SenderRules { get; init; }
+
     /// <summary>The period of <see cref="VisitorGrain"/>; null for a build without <see cref="Declarations"/>.</summary>
     public TimeSpan? Expiry { get; init; }
 
@@ -161,6 +167,7 @@ internal sealed record Settings(OtherStore OldStore, OtherStore NextStore)
         if (Points is not null && node.Role == Role.Silo)
             silo.Services.AddSingleton<IBackupStore>(Points);
         Declarations.AddTo(silo, this);
+        Senders.AddTo(silo, this);
         if (RefusesStrangers)
             silo.AddIncomingGrainCallFilter(RefuseStranger);
         if (CallsOverLibp2p)
