@@ -20,6 +20,9 @@ public sealed class StateContractTests
     public void The_states_of_Permissions_stay_readable() => Verify("Permissions", WithoutProviders);
 
     [Fact]
+    public void The_states_of_Signups_stay_readable() => Verify("Signups", Signups.AccountGrain.Configure, isReleased: false);
+
+    [Fact]
     public void The_states_of_the_shop_in_containers_stay_readable() => Verify("Containers/Shop", global::Silo.Configure);
 
     [Fact]
@@ -42,14 +45,15 @@ public sealed class StateContractTests
     private static void WithoutProviders(ISiloBuilder silo) => silo.AddRaftReplication();
 
     /// <param name="sample">The folder of the project, which has the name of its assembly.</param>
-    private static void Verify(string sample, Action<ISiloBuilder> addProviders)
+    /// <param name="isReleased">False for a sample that no release has had.</param>
+    private static void Verify(string sample, Action<ISiloBuilder> addProviders, bool isReleased = true)
     {
         var assembly = Path.GetFileName(sample);
         StateContracts.Verify(Configure, $"../../samples/{sample}/StateContracts.txt");
 
         // Each release has stored its file. A safe edit rewrites a file, so the test takes a copy.
         var releases = Directory.GetFiles(Path.Combine(AppContext.BaseDirectory, "Stored"), $"{assembly}.txt", SearchOption.AllDirectories);
-        Assert.NotEmpty(releases);
+        Assert.True(releases.Length > 0 || !isReleased, $"No release has stored the contracts of {sample}.");
         foreach (var stored in releases)
         {
             var copy = Path.ChangeExtension(stored, "copy");
