@@ -29,13 +29,27 @@ public sealed class StorageExampleTests
     [Fact]
     public async Task A_unique_value_is_claimed_changed_and_released()
     {
-        using var silo = new ExampleProcess(new("docs/build/storage.md", "AddRaftStreams")
-        {
-            Types = ["docs/build/indexes.md", "docs/build/unique-values.md"],
-            Checks = "IndexChecks",
-        });
+        const string Unique = "docs/build/unique-values.md";
+        using var silo = new ExampleProcess(new(Unique, "UseOrleans") { Types = ["docs/build/indexes.md", Unique], Checks = "IndexChecks" });
 
         await silo.RunChecksAsync();
+    }
+
+    [Fact]
+    public async Task The_triggers_convert_send_and_keep_a_deadline()
+    {
+        const string Triggers = "docs/build/triggers.md";
+        using var silo = new ExampleProcess(new(Triggers, "UseOrleans") { Types = [Triggers], Checks = "TriggerChecks" });
+
+        await silo.RunChecksAsync();
+    }
+
+    [Fact]
+    public async Task The_names_of_the_stored_customers_are_split()
+    {
+        using var program = new ExampleProcess(new("Conversion", ProgramText: null) { Types = ["docs/build/changing-classes.md"] });
+
+        Assert.Contains("Each name was split.", await program.RunToEndAsync());
     }
 
     [Fact]
