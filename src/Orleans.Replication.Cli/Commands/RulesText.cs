@@ -56,7 +56,7 @@ internal static class RulesText
     public static string Describe(IndexStatus index) => DataFiles.Printable(
         (StateTrigger.NameIn(index.Name) is { } trigger
             ? $"Trigger '{trigger}': {Describe(index.Due)}. {index.Problem}"
-            : $"Index '{index.Name}': {index.Phase}. {index.Problem}").TrimEnd());
+            : $"Index '{index.Name}': {index.Phase}{(index.IsUnique ? ", unique" : "")}. {index.Problem}").TrimEnd());
 
     public static string Describe(ExpiryStatus rule) => DataFiles.Printable(
         $"State '{rule.StateName}' of '{rule.GrainType}' expires {Of(rule.PeriodTicks)} after its last write; "

@@ -64,13 +64,14 @@ internal sealed class RuleSurvey(
         (status.ReadyGroups, status.Done) =
             (parts.Count(part => part.Header?.Phase == IndexPhase.Ready), parts.Sum(part => part.Header?.Done ?? 0));
         var gap = places.FindObstacle(index.Source) ?? parts.Select(part => part.Gap).FirstOrDefault(one => one is not null);
-        var awaited = Array.Find(own.Indexes, one => one.Id == index.Id) is { } declared
-            ? silos.FindObstacle(main, declared) : null;
+        var declared = Array.Find(own.Indexes, one => one.Id == index.Id);
+        var awaited = declared is null ? null : silos.FindObstacle(main, declared);
+        var pause = declared is null || count is null ? null : silos.FindPause(declared);
         (status.Phase, status.Problem) =
             failure is not null ? ("unknown", failure)
             : parts.Count == 0 || parts.Exists(part => part.Header is null) ? ("waiting", awaited ?? gap ?? "")
             : parts.Exists(part => part.Header!.Phase == IndexPhase.Dropped) ? ("dropped", awaited ?? gap ?? "")
-            : (status.ReadyGroups < parts.Count ? "building" : gap is null ? "ready" : "partial", gap ?? "");
+            : (status.ReadyGroups < parts.Count ? "building" : gap is null ? "ready" : "partial", gap ?? pause ?? "");
 
         // A zero must prove that no state is due.
         status.Due = status.Phase == "ready" ? count?.Result : null;

@@ -38,15 +38,19 @@ internal readonly record struct TriggerNote(string GrainType, string StateName, 
         : new(ContractTable.KeyOf(Address), mayWait ? Record : default);
 
     /// <summary>Adds a break to the verdict of a new build that lacks this trigger, if the build removes a member.</summary>
-    public ContractVerdict Judge(ContractVerdict verdict) =>
-        IsOf(verdict.Own.Address) && verdict is { Break: null, Removed: { } members }
-            ? verdict with
-            {
-                Break = new(verdict.Own.Hash, Permit,
-                    $"It removes {members}, and lacks the trigger '{Name}', for which records may still wait. Run a build with "
-                    + "that trigger until 'status' shows that no state waits for it."),
-            }
-            : verdict;
+    /// <remarks>After a rollback, such a build has a break of its own. The remedy may then be the trigger, so the text names it.</remarks>
+    public ContractVerdict Judge(ContractVerdict verdict)
+    {
+        var lack = $"lacks the trigger '{Name}', for which records may still wait. Run a build with that trigger until 'status' "
+            + "shows that no state waits for it.";
+        return verdict switch
+        {
+            _ when !IsOf(verdict.Own.Address) => verdict,
+            { Break: { } other } => verdict with { Break = other with { Text = $"It {lack} Also: {other.Text}" } },
+            { Removed: { } members } => verdict with { Break = new(verdict.Own.Hash, Permit, $"It removes {members}, and {lack}") },
+            _ => verdict,
+        };
+    }
 
     /// <summary>For a build that lacks this trigger, and starts all the same.</summary>
     public string DescribeDropped() =>

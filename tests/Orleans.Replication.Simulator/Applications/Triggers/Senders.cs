@@ -33,6 +33,12 @@ internal sealed class Mailbox
 [GenerateSerializer, Alias("Letter")]
 internal sealed record Letter(int Id, DateTimeOffset? NotBefore = null);
 
+[GenerateSerializer, Alias("Residence")]
+internal sealed record Residence(string? Street, string City)
+{
+    public string Label => $"{Street}, {City}";
+}
+
 [GenerateSerializer, Alias("Sender"), BatchedOperations]
 internal sealed record Sender
 {
@@ -48,6 +54,15 @@ internal sealed record Sender
 
     [Id(3)]
     public int Attempts { get; set; }
+
+    [Id(4)]
+    public Residence? Home { get; set; }
+
+    [Id(5)]
+    public Residence? Billing { get; set; }
+
+    [Id(6)]
+    public Dictionary<string, int> Prices { get; set; } = [];
 
     [Operation]
     public void MoveTo(string address) => Address = address;
@@ -67,6 +82,11 @@ internal interface ISender : IGrainWithStringKey
     Task<string[]> MoveThrough(string[] addresses);
 
     Task<Sender> Read();
+
+    Task Replace(Sender state);
+
+    /// <summary>Raises <see cref="Sender.Attempts"/>, as a payment would change a balance.</summary>
+    Task Count();
 }
 
 internal abstract class SenderBase(Mailbox mailbox) : Grain, ISender
@@ -94,6 +114,10 @@ internal abstract class SenderBase(Mailbox mailbox) : Grain, ISender
     public virtual Task<string[]> MoveThrough(string[] addresses) => throw new NotSupportedException();
 
     public abstract Task<Sender> Read();
+
+    public Task Replace(Sender state) => ChangeAsync(_ => state);
+
+    public Task Count() => ChangeAsync(state => state with { Attempts = state.Attempts + 1 });
 
     protected abstract Task ChangeAsync(Func<Sender, Sender> change);
 

@@ -30,6 +30,27 @@ internal static class Triggers
         sim.Require(it.Mailbox.Received.Count == 60, $"{it.Mailbox.Received.Count} letters have arrived.");
     }
 
+    /// <summary>The former build may lack the called method, and Orleans could place the grain there.</summary>
+    [Scenario]
+    public static async Task The_calls_pause_from_the_first_silo_of_a_rollback(Simulation sim)
+    {
+        var it = await SenderCluster.StartAsync(sim, SenderRules.Triggers);
+        await it.RequireDeliveredAsync();
+        var follower = it.Silos[0];
+        await it.Terminal.RequireAsync($"transfer --to {it.Silos[1].PeerId}");
+        await it.RollOutAsync(SenderRules.None, follower);
+        await sim.Delay(Seconds(5));
+        await it.PostAsync(Grain(1));
+        await sim.Delay(Seconds(5));
+        sim.Require(it.Mailbox.Calls == 0, "A trigger has called during the rollback.");
+        await it.RequireAsync(it.FindAlarmAsync, "It waits for these silos, which do not declare it");
+        await it.RequireOutputAsync("status", $"Trigger '{Outbox}': 1 due");
+        await it.RequireOutputAsync("status", "It waits for these silos, which do not declare it");
+
+        await it.RollOutAsync(SenderRules.Triggers, follower);
+        await it.RequireDeliveredAsync();
+    }
+
     [Scenario]
     public static async Task A_call_follows_its_commit_at_once_and_only_once(Simulation sim)
     {
