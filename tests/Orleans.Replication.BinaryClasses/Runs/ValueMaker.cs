@@ -28,7 +28,13 @@ internal sealed class ValueMaker(Random random, Type[] common, Type edited, int 
         if (depth > MaxDepth || random.Next(12) == 0)
             return null;
         if (type == typeof(object))
+        {
             type = PickForObject();
+
+            // An edit may turn a list of enums into a list of numbers. One object cannot be read as both.
+            if (type.GenericTypeArguments is [{ IsEnum: true }])
+                return CreateCollection(type, depth);
+        }
         else if (type.IsAbstract && !type.IsGenericType && type != typeof(Type))
             type = edited.IsAssignableTo(type) ? edited : random.Pick(Array.FindAll(common, type.IsAssignableFrom));
 

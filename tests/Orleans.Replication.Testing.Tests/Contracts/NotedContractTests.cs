@@ -27,13 +27,13 @@ public sealed class NotedContractTests(Builds builds) : IClassFixture<Builds>
         var dropping = builds.Describe(format, typeof(After.Wallet));
 
         Serve(plain);
-        AssertVerdict("marks it [Obsolete]", dropping);
+        AssertVerdict("first release a build that marks", dropping);
         Serve(marked);
         Assert.Single(_noted!.Served);
         AssertVerdict(Safe, dropping);
         Assert.Null(Judge(marked).Merged);
         Serve(plain);
-        AssertVerdict("marks it [Obsolete]", dropping);
+        AssertVerdict("first release a build that marks", dropping);
     }
 
     [Fact]

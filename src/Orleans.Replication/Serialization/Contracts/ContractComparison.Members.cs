@@ -54,7 +54,7 @@ internal sealed partial class ContractComparison
         if (former.Sections != now.Sections && !hasGrown)
         {
             Break(path, "has changed between a class and a record, or has other base classes, so Orleans fails or reads other "
-                + $"values. Undo that. {Misreading.RecordRemedy}");
+                + $"values. Give it its former base classes and kind again. {Misreading.RecordRemedy}");
             return;
         }
 

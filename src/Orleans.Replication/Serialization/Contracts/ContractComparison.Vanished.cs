@@ -6,8 +6,6 @@ namespace Orleans.Replication.Serialization.Contracts;
 // marked it [Obsolete], or the edit only removes. So the rule needs the additions at each depth of the state.
 internal sealed partial class ContractComparison
 {
-    private const string DropRemedy = "If its value may be lost, first release a build that marks it [Obsolete].";
-
     private readonly List<PlacedMember> _vanished = [];
 
     /// <summary>The stored members that the former build has not written.</summary>
@@ -17,6 +15,9 @@ internal sealed partial class ContractComparison
     private static bool IsAlike(StoredType stored, StoredType now) => stored.WithoutNull.Text == now.WithoutNull.Text
         || (FrameworkTypes.IsNumber(now.WithoutNull.Text)
             && FrameworkTypes.ReadsScalar(stored.WithoutNull.Text, now.WithoutNull.Text, isBinary: true));
+
+    private static string DropRemedy(PlacedMember lost) =>
+        $"If the value of '{lost.Name}' may be lost, first release a build that marks '{lost.Name}' [Obsolete].";
 
     /// <summary>Keeps a member that only the former build has for <see cref="JudgeVanished"/>.</summary>
     private void Vanish(MemberContract member, TypeContract now, MemberPath path)
@@ -53,11 +54,11 @@ internal sealed partial class ContractComparison
             {
                 unclaimed.Remove(renamed);
                 Break(renamed.Path, $"looks like '{lost.Name}' with a new name, and would not get its stored value. If it is, give "
-                    + $"it [JsonProperty(\"{lost.Name}\")].{(_formerSet.HasMarks ? $" {DropRemedy}" : "")}");
+                    + $"it [JsonProperty(\"{lost.Name}\")].{(_formerSet.HasMarks ? $" {DropRemedy(lost)}" : "")}");
             }
             else if (_formerSet.HasMarks && FindLoss(lost) is { } problem)
             {
-                Break(lost.Path, $"{problem} {DropRemedy}");
+                Break(lost.Path, $"{problem} {DropRemedy(lost)}");
             }
         }
     }
