@@ -24,7 +24,17 @@ internal sealed class GroupConfiguration
     /// <summary>Creates the first configuration of a group.</summary>
     public static GroupConfiguration Of(IEnumerable<RaftPeer> voters) => new(voters.Select(voter => new RaftMember(voter.Id, voter.EndPoint, RaftMemberRole.Voter)));
 
-    public RaftMember? Find(string id) => Array.Find(_members, member => member.Id == id);
+    /// <remarks>Each proposal and each read asks for its own member, so this allocates nothing.</remarks>
+    public RaftMember? Find(string id)
+    {
+        foreach (var member in _members)
+        {
+            if (member.Id == id)
+                return member;
+        }
+
+        return null;
+    }
 
     public bool IsVoter(string id) => Find(id)?.Role == RaftMemberRole.Voter;
 

@@ -25,6 +25,9 @@ internal sealed class Database
     /// </summary>
     private const ulong ArenaBlockBytes = 64 << 10;
 
+    /// <summary>The part of a write buffer for its bloom filter: about 10 bits for each small record.</summary>
+    private const double FilterPart = 0.01;
+
     /// <summary>New files are merged when there are this many. With RocksDB's default of 4, that happens twice as often.</summary>
     public const int FilesBeforeMerge = 8;
 
@@ -84,13 +87,18 @@ internal sealed class Database
     /// <param name="failed">Called after every failed read or write.</param>
     /// <param name="mayCompact">True if RocksDB may merge its files automatically.</param>
     /// <param name="limits">The sizes of new files.</param>
-    public static Database Open(string folder, Action<Exception>? failed = null, bool mayCompact = true, MergeLimits limits = default)
+    /// <param name="hasFilter">
+    /// True gives each write buffer a bloom filter, so that a missing key costs no search. An empty buffer has it too.
+    /// </param>
+    public static Database Open(
+        string folder, Action<Exception>? failed = null, bool mayCompact = true, MergeLimits limits = default, bool hasFilter = false)
     {
         var options = new DbOptions()
             .SetCreateIfMissing()
             .SetWriteBufferSize(Math.Min(WriteBufferBytes, (ulong)limits.StepBytes))
             .SetTargetFileSizeBase((ulong)limits.FileBytes)
             .SetArenaBlockSize(ArenaBlockBytes)
+            .SetMemtablePrefixBloomSizeRatio(hasFilter ? FilterPart : 0)
             .SetBlockBasedTableFactory(Blocks)
             .SetMaxFileOpeningThreads(1)
             .SetMaxOpenFiles(MaxOpenFiles)
@@ -111,6 +119,7 @@ internal sealed class Database
         Native.Instance.rocksdb_options_set_allow_fallocate(options.Handle, 0);
         Native.Instance.rocksdb_options_add_compact_on_deletion_collector_factory(
             options.Handle, 2 * DeletionsBeforeMerge, DeletionsBeforeMerge);
+        Native.Instance.rocksdb_options_set_memtable_whole_key_filtering(options.Handle, 1);
         Native.Instance.rocksdb_options_set_write_buffer_manager(options.Handle, WriteBuffers);
         Platform.Current.BeforeDiskAccess(DiskAccess.Flush);
         return Guard(folder, () => new Database(Platform.Current.OpenDatabase(options, folder), folder, failed));

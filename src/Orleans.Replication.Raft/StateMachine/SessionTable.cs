@@ -14,6 +14,9 @@ internal sealed class SessionTable(StateStore store, SettingsTable settings, Una
     /// <summary>The results in the current entry. Earlier ones are read from the state, because they may not fit into memory.</summary>
     private readonly Dictionary<(ulong Session, ulong Sequence), CommandResult> _unapplied = [];
 
+    /// <summary>The sessions with commands in the current entry.</summary>
+    private readonly HashSet<ulong> _active = [];
+
     public int Count => _sessions.Count;
 
     /// <summary>Loads the sessions from the state.</summary>
@@ -74,6 +77,18 @@ internal sealed class SessionTable(StateStore store, SettingsTable settings, Una
             earlier!.Add(index, StateKeys.Result(id, sequence), StoredResult.Encode(result));
     }
 
+    /// <summary>Writes the record of each session with commands in the current entry, once for all of them.</summary>
+    public void WriteActive(StateBatch batch)
+    {
+        foreach (var id in _active)
+        {
+            if (Find(id) is { } session)
+                batch.Set(StateKeys.Session(id), session.Encode());
+        }
+
+        _active.Clear();
+    }
+
     /// <summary>Called when an entry is complete.</summary>
     public void EndEntry() => _unapplied.Clear();
 
@@ -92,12 +107,12 @@ internal sealed class SessionTable(StateStore store, SettingsTable settings, Una
     }
 
     /// <summary>Stores a result, so that a retry of the command returns it. The result's record is written together with the command's effect.</summary>
-    public void Record(ulong id, Session session, ulong sequence, in CommandResult result, DateTimeOffset now, StateBatch batch)
+    public void Record(ulong id, Session session, ulong sequence, in CommandResult result, DateTimeOffset now)
     {
         session.LastActive = now;
         session.Results.Add(sequence);
         _unapplied[(id, sequence)] = result;
-        batch.Set(StateKeys.Session(id), session.Encode());
+        _active.Add(id);
     }
 }
 

@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.Collections.Concurrent;
+using System.Runtime.InteropServices;
 using Orleans.Replication.Raft.Model;
 using RocksDbSharp;
 
@@ -33,9 +34,9 @@ internal sealed class StateBatch
     /// <summary>Writes a value. Deletes the key if <paramref name="value"/> is null.</summary>
     public void Set(byte[] key, StoredValue? value)
     {
-        var wasChanged = _changes.TryGetValue(key, out var before);
-        _undo.Add((key, wasChanged, before));
-        _changes[key] = value;
+        ref var change = ref CollectionsMarshal.GetValueRefOrAddDefault(_changes, key, out var wasChanged);
+        _undo.Add((key, wasChanged, change));
+        change = value;
     }
 
     /// <summary>Keeps the changes of the current command, and starts the next command.</summary>

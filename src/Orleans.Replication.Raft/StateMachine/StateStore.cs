@@ -26,6 +26,7 @@ internal sealed class StateStore : IDisposable
     private const long CheckpointBytes = 1 << 20;
 
     private readonly string _folder;
+    private readonly bool _hasFilter;
     private readonly WriteBatch _writes = new();
     private readonly PendingChanges _pending = new();
     private readonly LargeRecords _large = new();
@@ -39,10 +40,11 @@ internal sealed class StateStore : IDisposable
     private long _flushedCommands;
     private long _clearedBytes;
 
-    private StateStore(string folder, long generation, MergeLimits limits)
+    private StateStore(string folder, long generation, MergeLimits limits, bool hasFilter)
     {
         Limits = limits;
         _folder = folder;
+        _hasFilter = hasFilter;
         _generation = generation;
         Prefetcher = new(this);
         _database = OpenGeneration(generation);
@@ -91,7 +93,8 @@ internal sealed class StateStore : IDisposable
     public Prefetcher Prefetcher { get; }
 
     /// <exception cref="RaftStorageException">The folder cannot be used.</exception>
-    public static StateStore Open(string folder, MergeLimits limits = default)
+    /// <param name="hasFilter">See <see cref="Database.Open"/>.</param>
+    public static StateStore Open(string folder, MergeLimits limits = default, bool hasFilter = false)
     {
         Directory.CreateDirectory(folder);
         var pointer = Path.Combine(folder, PointerName);
@@ -114,7 +117,7 @@ internal sealed class StateStore : IDisposable
 
         DeleteOtherGenerations(folder, generation);
         HeldFiles.Delete(Path.Combine(folder, ImportName));
-        return new StateStore(folder, generation, limits);
+        return new StateStore(folder, generation, limits, hasFilter);
     }
 
     /// <summary>Returns the database with all entries that were committed before the call. The caller must release it.</summary>
@@ -404,7 +407,7 @@ internal sealed class StateStore : IDisposable
         var path = GenerationFolder(_folder, generation);
         var bytes = Directory.Exists(path) ? new DirectoryInfo(path).EnumerateFiles("*.sst").Sum(file => file.Length) : 0;
         _mayCompact = Limits.AllowsAutomatic(DiskSpace.FreeIn(_folder) ?? long.MaxValue, bytes);
-        var database = Database.Open(path, OnFailed, _mayCompact, Limits);
+        var database = Database.Open(path, OnFailed, _mayCompact, Limits, _hasFilter);
         database.Skipped = deletions => Skipped?.Invoke(deletions);
         database.ReadInVain = bytes => ReadInVain?.Invoke(bytes);
         return database;

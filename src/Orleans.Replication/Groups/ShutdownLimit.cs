@@ -52,12 +52,15 @@ internal sealed class ShutdownLimit(IOptions<RaftReplicationOptions> options, [S
     /// <param name="cancellationToken">Cancels the waiting.</param>
     /// <exception cref="TimeoutException">The silo stops, and the access took longer than <see cref="RaftReplicationOptions.ShutdownTimeout"/>.</exception>
     /// <exception cref="ReplicationUnavailableException">The group is unavailable.</exception>
-    public async ValueTask<TResult> LimitAsync<TArgument, TResult>(
-        IGroupClient group, TArgument argument, Func<IGroupClient, TArgument, CancellationToken, ValueTask<TResult>> access, CancellationToken cancellationToken)
-    {
-        if (!_stopping)
-            return await access(group, argument, cancellationToken).ConfigureAwait(false);
+    public ValueTask<TResult> LimitAsync<TArgument, TResult>(
+        IGroupClient group, TArgument argument, Func<IGroupClient, TArgument, CancellationToken, ValueTask<TResult>> access,
+        CancellationToken cancellationToken) =>
+        _stopping ? LimitWhileStoppingAsync(group, argument, access, cancellationToken) : access(group, argument, cancellationToken);
 
+    private async ValueTask<TResult> LimitWhileStoppingAsync<TArgument, TResult>(
+        IGroupClient group, TArgument argument, Func<IGroupClient, TArgument, CancellationToken, ValueTask<TResult>> access,
+        CancellationToken cancellationToken)
+    {
         var limit = Timeout;
         if (_lostMajority && !group.HasLeader)
             throw new TimeoutException("The silo is stopping, and does not wait again: an earlier access has failed, and it knows no leader.");

@@ -61,10 +61,11 @@ internal sealed class FenceTable : IVersionedTable, ICommandGuard
             throw new ReplicationConfigurationException($"{reason} Nothing was read.").WithCode(code);
     }
 
-    public CommandRefusal? Refuse(IReplicatedTable table, ReadOnlySpan<byte> key, ReadOnlyMemory<byte> payload)
+    public CommandRefusal? Refuse(IReplicatedTable table, ReadOnlySpan<byte> key, ReadOnlyMemory<byte> payload) =>
+        IsEmpty && Replacements.Current is null ? null : FindRefusal(table, key, payload);
+
+    private CommandRefusal? FindRefusal(IReplicatedTable table, ReadOnlySpan<byte> key, ReadOnlyMemory<byte> payload)
     {
-        if (IsEmpty && Replacements.Current is null)
-            return null;
         if (table == Replacements)
             return ReplacementTable.FindTarget(payload) is { } entry ? FindReason(entry.Table, entry.Head.Span) : null;
         return RefuseRecord(table.Name, key) ?? (table as IKeysInPayload)?.KeysOf(payload)

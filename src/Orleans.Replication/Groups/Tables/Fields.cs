@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.Buffers.Binary;
+using System.Buffers.Text;
 using System.Text;
 using Orleans.Replication.Libp2p.Multiformats;
 using Orleans.Replication.Tables;
@@ -116,7 +117,7 @@ internal sealed class FieldWriter : IBufferWriter<byte>, IDisposable
     public FieldWriter Grain(GrainId value) => Bytes(value.Type.AsSpan()).Bytes(value.Key.AsSpan());
 
     /// <summary>Writes the address of a silo.</summary>
-    public FieldWriter Silo(SiloAddress value) => Text(value.ToParsableString());
+    public FieldWriter Silo(SiloAddress value) => Bytes(SiloTexts.Format(value));
 
     /// <summary>Finishes a key that consists of names.</summary>
     /// <exception cref="ArgumentException">The names are too long.</exception>
@@ -290,7 +291,16 @@ internal ref struct FieldReader
     }
 
     /// <summary>Reads the address of a silo.</summary>
-    public SiloAddress Silo() => SiloAddress.FromParsableString(Text());
+    public SiloAddress Silo() => SiloTexts.Parse(Span());
+
+    /// <summary>Reads the text of <see cref="ActivationId.ToParsableString"/>.</summary>
+    public ActivationId Activation()
+    {
+        var text = Span();
+        return text is [(byte)'@', .. var digits] && Utf8Parser.TryParse(digits, out Guid id, out var length, 'N') && length == digits.Length
+            ? new(id)
+            : ActivationId.FromParsableString(Encoding.UTF8.GetString(text));
+    }
 
     private ReadOnlySpan<byte> Take(int bytes)
     {

@@ -88,7 +88,7 @@ internal abstract record DirectoryCommand
                 var (entry, previous) = (DirectoryEntry.Read(ref reader), reader.Byte() == 0 ? null : DirectoryEntry.Read(ref reader));
                 return new Register(entry.ReadLease(ref reader), previous);
             case UnregisterKind:
-                return new Unregister(ActivationId.FromParsableString(reader.Text()));
+                return new Unregister(reader.Activation());
             case UnregisterSilosKind:
                 var silos = new SiloAddress[reader.Count()];
                 for (var i = 0; i < silos.Length; i++)
@@ -97,7 +97,7 @@ internal abstract record DirectoryCommand
             case UnregisterManyKind:
                 var removals = new EntryRemoval[reader.Count()];
                 for (var i = 0; i < removals.Length; i++)
-                    removals[i] = new(reader.Bytes(), ActivationId.FromParsableString(reader.Text()));
+                    removals[i] = new(reader.Bytes(), reader.Activation());
                 return new UnregisterMany(removals);
             case UnregisterStepKind:
                 return new UnregisterStep(reader.Silo(), reader.Bytes());

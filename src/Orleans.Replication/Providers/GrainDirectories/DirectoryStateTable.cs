@@ -195,7 +195,7 @@ internal sealed class DirectoryStateTable()
     {
         var reader = FieldReader.Key(entry);
         reader.Skip();
-        return [.. OnSilo(entry[..^reader.Left], silo), .. entry[^(reader.Left - 1)..]];
+        return FieldWriter.Key().Rest(entry[..^reader.Left]).Byte(OnSiloKind).Silo(silo).Rest(entry[^(reader.Left - 1)..]).ToArray();
     }
 }
 
@@ -229,5 +229,5 @@ internal sealed record DirectoryEntry(SiloAddress Silo, ActivationId Activation,
     }
 
     /// <summary>Reads the fields of an entry.</summary>
-    public static DirectoryEntry Read(ref FieldReader reader) => new(reader.Silo(), ActivationId.FromParsableString(reader.Text()), reader.Int64());
+    public static DirectoryEntry Read(ref FieldReader reader) => new(reader.Silo(), reader.Activation(), reader.Int64());
 }

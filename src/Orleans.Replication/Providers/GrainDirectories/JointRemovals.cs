@@ -1,11 +1,11 @@
 using Orleans.Replication.Groups;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Wire;
 
 namespace Orleans.Replication.Providers.GrainDirectories;
 
 /// <summary>
-/// Removes many entries from one group with few commands. The removals that arrive during a command share
-/// the next one. Thread-safe.
+/// Removes many entries from one group with few commands. Removals that arrive together share a command. Thread-safe.
 /// </summary>
 /// <param name="group">The group.</param>
 /// <param name="directory">The prefix of all keys of the directory.</param>
@@ -22,9 +22,17 @@ internal sealed class JointRemovals(
     /// <summary>The entries of <see cref="_last"/>; null when that command is under way.</summary>
     private List<EntryRemoval>? _open;
 
+    /// <summary>The group that gets the commands now.</summary>
+    public string Place => group.Name;
+
     /// <summary>Adds an entry to the next command, and waits for that command.</summary>
+    /// <param name="entry">The entry.</param>
+    /// <param name="mayWait">
+    /// True lets that command wait for the one under way, so that more entries join it. That would delay a grain which is
+    /// called again at once, so only a stopping silo does it.
+    /// </param>
     /// <returns>False if the entry needs its own command: before cluster version 7, or if the joint one is too large.</returns>
-    public Task<bool> TryJoinAsync(EntryRemoval entry)
+    public Task<bool> TryJoinAsync(EntryRemoval entry, bool mayWait)
     {
         if (!group.TakesBatches)
             return Task.FromResult(false);
@@ -33,7 +41,7 @@ internal sealed class JointRemovals(
             if (_open is null || _open.Count == MaxEntries)
             {
                 _open = [];
-                _last = SendAfterAsync(_last, _open);
+                _last = SendAfterAsync(mayWait ? _last : QueuedWork.RunFirstAsync(), _open);
             }
 
             _open.Add(entry);

@@ -6,6 +6,7 @@ using Orleans.Replication.Internals;
 using Orleans.Replication.Raft.Runtime;
 using Orleans.Replication.Serialization.Binary;
 using Orleans.Replication.Serialization.Json;
+using Orleans.Replication.Serialization.Shapes;
 using Orleans.Replication.Serialization.States;
 using Orleans.Replication.Serialization.TypeNames;
 using Orleans.Runtime;
@@ -89,8 +90,12 @@ internal sealed class ProviderValues(
         T value, string kind, ReadOnlyMemory<byte> header, (GrainId Grain, string Name) state,
         CancellationToken cancellationToken)
     {
+        var isDue = checks.IsDue(WriteChecks.ClassOf(value));
+        if (!isDue && binary is not null && IsOrleansBinary && renamed is not null)
+            return WriteWithTypes(value, kind, header.Span, state);
+
         var record = await _codec.EncodeAsync(value, kind, header, cancellationToken).ConfigureAwait(false);
-        if (IsCheckDue(value, record))
+        if (isDue || record.IsSuspect)
         {
             var written = record with { Bytes = record.Bytes[header.Length..] };
             try
@@ -205,6 +210,15 @@ internal sealed class ProviderValues(
     {
         if (json is not null && !HasUsed(typeof(T)))
             _used[typeof(T)] = true;
+    }
+
+    /// <summary>Like <see cref="AddTypes"/> after an encoding, with one copy of the value and one pass over its fields.</summary>
+    private byte[] WriteWithTypes<T>(T value, string kind, ReadOnlySpan<byte> header, (GrainId Grain, string Name) state)
+    {
+        var (record, size) = _codec.BeginBinary(value, kind, header);
+        NoteUse<T>();
+        var written = record.WrittenMemory.Span[header.Length..];
+        return record.Rest(renamed!.Members.SuffixOf(typeof(T), written, size.NamesTypes, RecordedTypes.KeyOf(state))).ToArray();
     }
 
     private Task<T?> CheckAsync<T>(ReadOnlyMemory<byte> bytes, CancellationToken cancellationToken) =>

@@ -37,16 +37,19 @@ internal sealed class ValueCodec(
     public WrittenValue Encode<T>(T value, string kind, ReadOnlySpan<byte> header = default)
     {
         if (binary is not null)
-        {
-            var record = FieldWriter.Key().Rest(header);
-            Nesting.SerializeGuarded(binary, value, record, kind);
-            Nesting.Check(record.WrittenMemory.Span[header.Length..], kind, state: default);
-            return new(record.ToArray(), IsSuspect: false);
-        }
+            return new(BeginBinary(value, kind, header).Record.ToArray(), IsSuspect: false);
 
         var (bytes, isSuspect) = JsonWatch.Run(kind, (Codec: this, value), static call => call.Codec.Serialize(call.value));
         isSuspect |= MayBeTooDeep(bytes.Span, kind);
         return new(header.IsEmpty ? bytes : (byte[])[.. header, .. bytes.Span], isSuspect);
+    }
+
+    /// <summary>Like <see cref="Encode"/>, for the binary serializer. The caller can add bytes, and finishes the writer.</summary>
+    public (FieldWriter Record, WireSize Size) BeginBinary<T>(T value, string kind, ReadOnlySpan<byte> header)
+    {
+        var record = FieldWriter.Key().Rest(header);
+        Nesting.SerializeGuarded(binary!, value, record, kind);
+        return (record, Nesting.Check(record.WrittenMemory.Span[header.Length..], kind, state: default));
     }
 
     /// <summary>Like <see cref="Encode"/>, but uses a stream if the last value of the type was large.</summary>
