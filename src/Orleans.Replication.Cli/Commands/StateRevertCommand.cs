@@ -8,9 +8,10 @@ using Orleans.Runtime;
 namespace Orleans.Replication.Cli;
 
 /// <summary><c>state revert</c>: counts what has changed between two backups, asks, and then puts it back.</summary>
-internal sealed class StateRevertCommand : DataCommand
+internal sealed partial class StateRevertCommand : DataCommand
 {
     private const int MaxExamples = 3;
+    private const string Unanswered = " Some grains did not answer. If they are active, they keep their copies until a write fails.";
 
     private readonly EntrySelection _selection;
     private readonly Argument<string> _grain = DataFiles.Verbatim("GRAIN", $"Only this grain. {StateCommands.GrainText}");
@@ -37,6 +38,23 @@ internal sealed class StateRevertCommand : DataCommand
         Description = "Counts an entry as unchanged if it has the content of the second backup, apart from expired items. "
             + "Only with stopped callers: a payment and an equal refund look like no change.",
     };
+    private readonly Option<List<string>> _members = new("--member")
+    {
+        Description = "Puts back only this member, such as Address.Street, and keeps all other writes. Can be repeated.",
+        HelpName = "PATH",
+
+        // A key of a dictionary can have commas.
+        CustomParser = result => [.. result.Tokens.Select(token => token.Value)],
+    };
+    private readonly Option<FileInfo?> _grains = new("--grains")
+    {
+        Description = "Only the grains in this file. Each line is a grain id, or a line of a dry run.",
+        HelpName = "FILE",
+    };
+    private readonly Option<bool> _keepDeleted = new("--keep-deleted")
+    {
+        Description = "Does not bring back an entry that was deleted or cleared between the backups.",
+    };
     private readonly Option<bool> _dryRun = new("--dry-run") { Description = "Lists the entries, and writes nothing." };
     private readonly Option<bool> _values =
         new("--values") { Description = "With --dry-run: prints both values of each entry." };
@@ -49,7 +67,8 @@ internal sealed class StateRevertCommand : DataCommand
         """
         Undoes all writes between two backups, while the cluster serves. Never overwrites a write from after the second one.
 
-        Only a revert of all types, with stopped callers, keeps each transfer whole.
+        With --member, only those members go back, and all other writes stay.
+        Otherwise, only a revert of all types, with stopped callers, keeps each transfer whole.
         Shows the counts, and asks first. Deactivates the grains. After an interruption, repeat the command.
         """)
     {
@@ -57,8 +76,8 @@ internal sealed class StateRevertCommand : DataCommand
         Arguments.Add(_grain);
         Option[] options =
         [
-            _to, _bad, _types, .. _selection.WithinType, _skip, _wholeGrains, _byValue, _dryRun, _values, _unchecked, _yes,
-            Scratch,
+            _to, _bad, _types, .. _selection.WithinType, _grains, _members, _keepDeleted, _skip, _wholeGrains, _byValue, _dryRun,
+            _values, _unchecked, _yes, Scratch,
         ];
         foreach (var option in options)
             Options.Add(option);
@@ -69,6 +88,7 @@ internal sealed class StateRevertCommand : DataCommand
     {
         if (arguments.GetValue(_values) && !arguments.GetValue(_dryRun))
             throw new ArgumentException("--values needs --dry-run.");
+        var members = ReadMembers(arguments);
         var filters = ReadFilters(arguments);
         var scratch = arguments.GetValue(Scratch)?.FullName;
         var first = await OpenAsync(_to, arguments, cancellationToken).ConfigureAwait(false);
@@ -78,33 +98,49 @@ internal sealed class StateRevertCommand : DataCommand
             after = new(second, DataFiles.TemporaryName(scratch)) { KeepsGroupsOpen = true };
         var good = await before.OpenAsync(cancellationToken).ConfigureAwait(false);
         var bad = await after.OpenAsync(cancellationToken).ConfigureAwait(false);
-        var grain = arguments.GetValue(_grain) is { } text
-            ? GrainKeys.Of(ListedText.ParseGrain(text)) ?? bad.Map.ParseGrain(ListedText.Parse(text))
-            : default(GrainId?);
-        var differences = filters.ConvertAll(filter => new BackupDifference(good, bad, filter, grain));
-        differences[0].RequireComplete([.. before.NeededMoves, .. after.NeededMoves]);
-
-        using var plan = new RevertPlan(scratch);
-        using var import = new RevertImport(client, new(good, services: null), plan, scratch)
-        {
-            Unchecked = arguments.GetValue(_unchecked),
-        };
+        var grain = arguments.GetValue(_grain) is { } text ? ListedText.ParseGrain(text, bad.Map) : default(GrainId?);
+        var listed = arguments.GetValue(_grains) is { } file ? GrainList.Read(file, bad.Map) : null;
+        var selection = new RevertSelection(good, bad, filters, grain, listed);
+        selection.RequireComplete([.. before.NeededMoves, .. after.NeededMoves]);
         var silo = new RevertRequests(client, first.Manifest!.Groups[0].Incarnation, good, bad)
         {
             ByValue = arguments.GetValue(_byValue),
         };
-        var run = new RevertRun(plan, silo, import, NoteLeft) { WholeGrains = arguments.GetValue(_wholeGrains) };
+
+        // Also without a difference, the backups must be of this cluster.
+        await CheckAsync(() => silo.CompareAsync([], cancellationToken)).ConfigureAwait(false);
+        using var plan = new RevertPlan(scratch);
+        var period = $"Between {first.Manifest.Created:u} and {second.Manifest!.Created:u}";
+        var revert = new Revert(client, selection, plan, period, arguments, report);
+        var reverting = members.Count > 0
+            ? RevertMembersAsync(revert, members, cancellationToken)
+            : RevertEntriesAsync(revert, silo, cancellationToken);
+        return await reverting.ConfigureAwait(false);
+    }
+
+    private async Task<int> RevertEntriesAsync(Revert revert, RevertRequests silo, CancellationToken cancellationToken)
+    {
+        var (client, selection, plan, _, arguments, report) = revert;
+        var (good, bad) = (selection.Good, selection.Bad);
+        using var import = new RevertImport(client, new(good, services: null), plan, arguments.GetValue(Scratch)?.FullName)
+        {
+            Unchecked = arguments.GetValue(_unchecked),
+        };
+        var run = new RevertRun(plan, silo, import, NoteLeft)
+        {
+            WholeGrains = arguments.GetValue(_wholeGrains),
+            KeepsDeleted = arguments.GetValue(_keepDeleted),
+        };
         using var values = new ShownValues(() => Task.FromResult(client), note => Note(arguments, note));
         await CheckAsync(async () =>
         {
-            await run.PlanAsync(differences, cancellationToken).ConfigureAwait(false);
-            RequireSelected(differences, bad.Map, grain);
+            await run.PlanAsync(selection, cancellationToken).ConfigureAwait(false);
             foreach (var (entry, step, _) in plan.ReadAll())
                 await ListAsync(entry.Id, step).ConfigureAwait(false);
             await run.CheckAsync(cancellationToken).ConfigureAwait(false);
         }).ConfigureAwait(false);
 
-        Note(arguments, Describe(plan, first, second));
+        Note(arguments, Describe(revert));
         var writes = await ConfirmAsync(plan, arguments, cancellationToken).ConfigureAwait(false);
         if (writes)
             await WriteAsync(run, plan, arguments, cancellationToken).ConfigureAwait(false);
@@ -121,38 +157,14 @@ internal sealed class StateRevertCommand : DataCommand
             var hasValues = arguments.GetValue(_values);
             var to = hasValues ? await values.ShowAsync(good, entry, cancellationToken).ConfigureAwait(false) : null;
             var damaged = hasValues ? await values.ShowAsync(bad, entry, cancellationToken).ConfigureAwait(false) : null;
-            var shown = ListedText.Of(entry.Grain);
             report.WriteLine(
-                new { Step = step, Grain = shown, entry.Name, entry.Provider, To = to, Bad = damaged },
-                () => $"{NameOf(step)}\t{shown}\t{ListedText.Of(entry.Name)}\t{DataFiles.Printable(entry.Provider)}"
-                    + (hasValues ? Format("to: ", to) + Format("bad:", damaged) : ""));
+                new { Step = step, Grain = ListedText.Of(entry.Grain), entry.Name, entry.Provider, To = to, Bad = damaged },
+                () => RevertSteps.LineOf(step, entry) + (hasValues ? Format("to: ", to) + Format("bad:", damaged) : ""));
         }
-    }
-
-    /// <summary>A mistyped one of several types would leave one side of each transfer.</summary>
-    private static void RequireSelected(List<BackupDifference> differences, DataMap map, GrainId? grain)
-    {
-        if (differences.Find(difference => !difference.HasSelected) is not { } empty)
-            return;
-        var type = differences.Count > 1 ? $" with --type {empty.Filter.GrainType}" : "";
-        var advice = NameAdvice.For(map, empty.Filter, grain);
-        throw new ArgumentException(
-            $"Neither backup has an entry that fits the selection{type}. "
-            + (advice.Length > 0 ? advice : "'state list --from BACKUP' shows the names."));
     }
 
     private static Option<FileInfo> BackupOption(string name, string description) =>
         new(name) { Description = description, HelpName = "BACKUP", Required = true };
-
-    private static string NameOf(RevertStep step) => step switch
-    {
-        RevertStep.PutBack => "put back",
-        RevertStep.Delete => "delete",
-        RevertStep.Done => "done",
-        RevertStep.Changed => "changed",
-        RevertStep.Kept => "kept",
-        _ => "in doubt",
-    };
 
     private static string Format(string label, JsonNode? value) => $"{Environment.NewLine}  {label} {ShownValues.Format(value)}";
 
@@ -176,9 +188,11 @@ internal sealed class StateRevertCommand : DataCommand
             : throw new ArgumentException($"{option.Name} is a partial backup. A revert needs backups of the whole cluster.");
     }
 
-    private static string Describe(RevertPlan plan, BackupArchive first, BackupArchive second)
+    private static string Describe(Revert revert)
     {
-        var period = $"Between {first.Manifest!.Created:u} and {second.Manifest!.Created:u}";
+        var (plan, period) = (revert.Plan, revert.Period);
+        if (revert.Selection.HasEmptyList)
+            return "The file of --grains lists no grain, so this revert repairs nothing.";
         if (plan.IsEmpty)
         {
             return $"{period}: no selected entry differs, so this revert repairs nothing. If both backups have the damage, "
@@ -189,19 +203,26 @@ internal sealed class StateRevertCommand : DataCommand
         var examples = plan.ReadAll().Where(one => one.Writes).Take(MaxExamples).Select(one => one.Entry.Id).ToList();
         return $"{period}: {plan[RevertStep.PutBack]:N0} entries to put back, and {plan[RevertStep.Delete]:N0} to delete."
             + (plan[RevertStep.Done] > 0 ? $" {plan[RevertStep.Done]:N0} have their former value already." : "")
+            + (plan[RevertStep.Deleted] > 0 ? $" {plan[RevertStep.Deleted]:N0} stay deleted." : "")
             + (examples.Count > 0 ? $" For example: {string.Join("; ", examples)}." : "");
     }
 
     private static async Task WriteAsync(
         RevertRun run, RevertPlan plan, ParseResult arguments, CancellationToken cancellationToken)
     {
+        await AsIncompleteAsync(() => run.WriteAsync(cancellationToken)).ConfigureAwait(false);
+        foreach (var grain in plan.FindSplitGrains())
+            Note(arguments, $"A write during the command has split {ListedText.Of(grain)}: only some entries went back.");
+        if (run.WithoutHolders > 0)
+            Note(arguments, $"Locks, elections and semaphores that have returned without holders: {run.WithoutHolders:N0}.");
+    }
+
+    /// <summary>Runs a step that writes, and adds to its errors that the revert is incomplete.</summary>
+    private static async Task AsIncompleteAsync(Func<Task> write)
+    {
         try
         {
-            await run.WriteAsync(cancellationToken).ConfigureAwait(false);
-            foreach (var grain in plan.FindSplitGrains())
-                Note(arguments, $"A write during the command has split {ListedText.Of(grain)}: only some entries went back.");
-            if (run.WithoutHolders > 0)
-                Note(arguments, $"Locks, elections and semaphores that have returned without holders: {run.WithoutHolders:N0}.");
+            await write().ConfigureAwait(false);
         }
         catch (Exception error)
             when (error is AdminException or ArgumentException or IOException or OperationCanceledException)
@@ -231,11 +252,10 @@ internal sealed class StateRevertCommand : DataCommand
                 run.MayBeActive,
                 Kept = plan[RevertStep.Kept],
                 plan.SplitGrains,
+                KeptDeleted = plan[RevertStep.Deleted],
             },
             () => !hasWritten ? "Nothing was written." : $"Put back {putBack:N0} entries, and deleted {deleted:N0}."
-                + (run.MayBeActive
-                    ? " Some grains did not answer. If they are active, they keep their copies until a write fails."
-                    : ""));
+                + (run.MayBeActive ? Unanswered : ""));
         if (changed > 0)
         {
             Note(arguments, $"Entries that stay, because they were written after the second backup: {changed:N0}. "
@@ -294,7 +314,7 @@ internal sealed class StateRevertCommand : DataCommand
             return false;
         Note(arguments,
             "Good writes between the two backups are undone with the bad ones. If the selection has only one side of a "
-            + "transfer, or if a grain writes during the command, the other side stays.");
+            + "transfer, or if a grain writes during the command, the other side stays. To keep the good writes, use --member.");
         if (arguments.GetValue(_byValue))
             Note(arguments, "--by-value needs stopped callers: a payment and an equal refund look like no change.");
         if (!arguments.GetValue(_yes))
@@ -302,4 +322,9 @@ internal sealed class StateRevertCommand : DataCommand
                 .ConfigureAwait(false);
         return true;
     }
+
+    /// <summary>What both kinds of revert work with.</summary>
+    /// <param name="Period">Names the times of the two backups.</param>
+    private sealed record Revert(
+        AdminClient Client, RevertSelection Selection, RevertPlan Plan, string Period, ParseResult Arguments, Report Report);
 }

@@ -4,6 +4,7 @@ using System.Text;
 using System.Text.RegularExpressions;
 using Google.Protobuf;
 using Orleans.Replication.Cluster.Messages;
+using Orleans.Replication.Data;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Cli;
@@ -26,6 +27,9 @@ internal static partial class ListedText
     public static ExactGrain? ParseGrain(string text) => Escapes().IsMatch(text) && text.Split('/', 2) is [[_, ..] type, var key]
         ? new() { Type = BytesOf(type), Key = BytesOf(key) }
         : null;
+
+    /// <summary>Parses an id for a backup, whose catalog knows the types with a slash.</summary>
+    public static GrainId ParseGrain(string text, DataMap map) => GrainKeys.Of(ParseGrain(text)) ?? map.ParseGrain(Parse(text));
 
     private static string Of(ReadOnlySpan<byte> bytes)
     {

@@ -26,6 +26,12 @@ internal sealed class ShownValues : IDisposable
 
     public static string Format(JsonNode? value) => DataFiles.Printable(value?.ToJsonString(OneLine) ?? "none");
 
+    /// <remarks>A node throws if a name occurs twice, as in a dictionary with the key "$id". Its text does not.</remarks>
+    public static ValueTree TreeOf(JsonNode? value) => ValueTree.Of(JsonSerializer.SerializeToUtf8Bytes(value, OneLine));
+
+    /// <summary>True for the bytes that stand in place of a value without JSON.</summary>
+    public static bool IsBinary(ValueTree value) => value.Names is [BytesMember];
+
     /// <returns>The value of an entry, or an array with the values of its parts; null if it does not exist.</returns>
     public Task<JsonNode?> ShowAsync(EntryReader backup, EntryId entry, CancellationToken cancellationToken) =>
         ShowAsync(backup, backup.ReadAsync(entry, cancellationToken), cancellationToken);

@@ -87,7 +87,7 @@ internal sealed class GrainHistory(string grain, StateFilter filter, ShownValues
         1 => "1 item",
         { } items => $"{items:N0} items",
         _ when seen.IsCollection => $"{seen.Head.Layout.SizeOf(seen.Head.Record):N0} bytes",
-        _ => ValueText.Of(ValueTree.Of(seen.Value), MaxValueCharacters),
+        _ => ValueText.Of(ShownValues.TreeOf(seen.Value), MaxValueCharacters),
     };
 
     private void Print(PointFile file, string change, EntryId entry, SeenEntry? before, SeenEntry? seen)

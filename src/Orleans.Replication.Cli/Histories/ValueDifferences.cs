@@ -1,4 +1,5 @@
 using System.Text.Json.Nodes;
+using Orleans.Replication.Data;
 
 namespace Orleans.Replication.Cli;
 
@@ -22,7 +23,7 @@ internal sealed class ValueDifferences
     private readonly HashSet<(string Before, string After)> _types = [];
 
     public ValueDifferences(JsonNode? before, JsonNode? after) =>
-        Compare(ValueTree.Of(before), ValueTree.Of(after), new("", Rank: 0, Depth: 0));
+        Compare(ShownValues.TreeOf(before), ShownValues.TreeOf(after), new("", Rank: 0, Depth: 0));
 
     /// <summary>The number of differences, also of those that <see cref="Lines"/> leaves out.</summary>
     public int Count { get; private set; }
@@ -42,7 +43,7 @@ internal sealed class ValueDifferences
         if (before.Hash == after.Hash)
             return;
         var hasChildren = before.Shape is ValueShape.List or ValueShape.Members;
-        if (!hasChildren || before.Shape != after.Shape || before.IsBinary != after.IsBinary || place.Depth > MaxDepth)
+        if (!hasChildren || before.Shape != after.Shape || ShownValues.IsBinary(before) != ShownValues.IsBinary(after) || place.Depth > MaxDepth)
         {
             Add(place, () => ValueText.OfChange(before, after, MaxValueCharacters));
             return;

@@ -1,4 +1,5 @@
 using System.Text;
+using Orleans.Replication.Data;
 
 namespace Orleans.Replication.Cli;
 

@@ -24,6 +24,32 @@ internal enum RevertStep
 
     /// <summary>It stays, because another entry of its grain does.</summary>
     Kept,
+
+    /// <summary>It was deleted or cleared, and does not come back.</summary>
+    Deleted,
+
+    /// <summary>It stays, because its members cannot go back exactly.</summary>
+    NotExact,
+}
+
+internal static class RevertSteps
+{
+    /// <summary>Returns the first column of a dry run. <see cref="GrainList"/> reads these names.</summary>
+    public static string NameOf(RevertStep step) => step switch
+    {
+        RevertStep.PutBack => "put back",
+        RevertStep.Delete => "delete",
+        RevertStep.Done => "done",
+        RevertStep.Changed => "changed",
+        RevertStep.Kept => "kept",
+        RevertStep.Deleted => "deleted",
+        RevertStep.NotExact => "not exact",
+        _ => "in doubt",
+    };
+
+    /// <summary>Returns the columns with which each line of a dry run begins.</summary>
+    public static string LineOf(RevertStep step, EntryId entry) =>
+        $"{NameOf(step)}\t{ListedText.Of(entry.Grain)}\t{ListedText.Of(entry.Name)}\t{DataFiles.Printable(entry.Provider)}";
 }
 
 /// <param name="Entry">Has the etag that its write expects.</param>

@@ -13,6 +13,9 @@ internal sealed class RevertRun(RevertPlan plan, RevertRequests silo, RevertImpo
     /// <summary>True if all entries of a grain stay when one does.</summary>
     public bool WholeGrains { get; init; }
 
+    /// <summary>True if an entry that was deleted or cleared between the backups does not come back.</summary>
+    public bool KeepsDeleted { get; init; }
+
     /// <summary>True if a grain could not be deactivated.</summary>
     public bool MayBeActive => _mayBeActive || silo.MayBeActive;
 
@@ -20,25 +23,16 @@ internal sealed class RevertRun(RevertPlan plan, RevertRequests silo, RevertImpo
     public long WithoutHolders { get; private set; }
 
     /// <summary>Asks the silo about each difference. Writes nothing.</summary>
-    public async Task PlanAsync(IReadOnlyList<BackupDifference> differences, CancellationToken cancellationToken)
+    public async Task PlanAsync(RevertSelection selection, CancellationToken cancellationToken)
     {
-        // Also without a difference, the backups must be of this cluster.
-        await silo.CompareAsync([], cancellationToken).ConfigureAwait(false);
-
-        // Selections overlap if one has a generic type, and another one has that type with its arguments.
-        List<Func<EntryId, bool>> earlier = [];
-        foreach (var difference in differences)
+        await foreach (var page in selection.FindAsync(cancellationToken).ConfigureAwait(false))
         {
-            await foreach (var page in difference.FindAsync(cancellationToken).ConfigureAwait(false))
+            var steps = await silo.CompareAsync(page, cancellationToken).ConfigureAwait(false);
+            foreach (var planned in steps)
             {
-                page.RemoveAll(entry => earlier.Exists(selects => selects(entry.Id)));
-                if (page.Count == 0)
-                    continue;
-                var steps = await silo.CompareAsync(page, cancellationToken).ConfigureAwait(false);
-                steps.ForEach(plan.Add);
+                var staysDeleted = KeepsDeleted && planned is { Step: RevertStep.PutBack, Entry.IsDeleted: true };
+                plan.Add(staysDeleted ? planned with { Step = RevertStep.Deleted } : planned);
             }
-
-            earlier.Add(EntryReader.MatcherOf(difference.Filter, grain: null));
         }
 
         foreach (var planned in WholeGrains ? plan.ReadAll().Where(plan.Splits) : [])

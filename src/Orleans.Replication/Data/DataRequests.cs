@@ -48,7 +48,7 @@ internal sealed partial class DataRequests(
         {
             HasTokenFloor = cluster.ClusterVersion >= TokenFloorTable.SinceVersion,
         };
-        call.MayHaveChanged = request is { Read: null, Decode: null, Revert: null or { Deletes: true } };
+        call.MayHaveChanged = request is { Read: null, Decode: null, Revert: null or { Deletes: true }, RevertMembers: null or { Writes: true } };
         switch (request.KindCase)
         {
             case DataRequest.KindOneofCase.Read or DataRequest.KindOneofCase.Decode:
@@ -78,6 +78,12 @@ internal sealed partial class DataRequests(
                 if (request.Revert!.Deletes)
                     LogRevert(call.Peer, "deletes");
                 return await new EntryRevert(reader, routes, writer, services).RunAsync(request.Revert, cancellationToken)
+                    .ConfigureAwait(false);
+            case DataRequest.KindOneofCase.RevertMembers:
+                if (request.RevertMembers!.Writes)
+                    LogRevert(call.Peer, "changes members of");
+                var members = new MemberRevert(request.RevertMembers, reader, writer.MaxBytes, services);
+                return await members.RunAsync(lines => ImportAsync(call, lines, reader, writer, cancellationToken), cancellationToken)
                     .ConfigureAwait(false);
             case DataRequest.KindOneofCase.Raise:
                 await new ImportClock(reader.Map, routes, writer, time, services).RaiseAsync(request.Raise, cancellationToken)

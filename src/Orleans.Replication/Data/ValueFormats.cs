@@ -38,6 +38,14 @@ internal class ValueFormat(bool? isJson)
     /// <summary>Returns the JSON for a line with a <see cref="LineCheck"/>; empty if the value has none.</summary>
     public virtual (ReadOnlyMemory<byte> Json, Fidelity Fidelity) Show(ReadOnlyMemory<byte> stored) => ShowAsBefore(stored);
 
+    /// <summary>Returns the JSON of several values, all with the same names for their members.</summary>
+    /// <returns>Null unless each JSON has all that this build reads of its value.</returns>
+    public virtual ReadOnlyMemory<byte>[]? ShowAlike(params ReadOnlyMemory<byte>[] stored) =>
+        Array.ConvertAll(stored, one => ToJson(one).Json) is var all && Array.TrueForAll(all, json => !json.IsEmpty) ? all : null;
+
+    /// <summary>False if a value has a member that this build drops when it converts the value.</summary>
+    public virtual bool KeepsAllOf(ReadOnlyMemory<byte> stored) => true;
+
     /// <summary>Returns the JSON for a line that tools and silos of cluster version 3 read.</summary>
     public (ReadOnlyMemory<byte> Json, Fidelity Fidelity) ShowAsBefore(ReadOnlyMemory<byte> stored)
     {
@@ -145,6 +153,38 @@ internal sealed class ValueFormat<T>(ProviderValues values, bool? isJson, IServi
         if (shown is { IsWhole: false, Json.IsEmpty: false } && Convert(stored, JsonView.Stored) is { IsWhole: true } whole)
             shown = whole;
         return (shown.Json, shown.IsWhole ? Fidelity.Equal : Fidelity.Partial);
+    }
+
+    public override ReadOnlyMemory<byte>[]? ShowAlike(params ReadOnlyMemory<byte>[] stored)
+    {
+        if (IsJson == true)
+            return base.ShowAlike(stored);
+        foreach (var view in (JsonView[])[JsonView.Public, JsonView.Stored])
+        {
+            var shown = Array.ConvertAll(stored, one => Convert(one, view));
+            if (Array.TrueForAll(shown, one => one.IsWhole))
+                return Array.ConvertAll(shown, one => one.Json);
+        }
+
+        return null;
+    }
+
+    public override bool KeepsAllOf(ReadOnlyMemory<byte> stored)
+    {
+        try
+        {
+            if (IsJson == true)
+                return true;
+            var written = values.BytesOf(values.ReadBinary<T>(stored)).Span;
+            return IsOrleans
+                ? WireDigest.PlacesIn(written, _sessions).IsSupersetOf(WireDigest.PlacesIn(stored.Span, _sessions))
+                : written.SequenceEqual(stored.Span);
+        }
+        catch (Exception error) when (error is not OutOfMemoryException)
+        {
+            // A member that only a later build has can name a class that this one lacks.
+            return false;
+        }
     }
 
     public override (ReadOnlyMemory<byte> Json, bool IsExact) ToJson(ReadOnlyMemory<byte> stored) =>

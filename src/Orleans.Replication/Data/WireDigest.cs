@@ -20,6 +20,33 @@ internal static class WireDigest
         return Read(ref reader, ClassNames.ReadHeader(ref reader), value, [default], depth: 1).Hash;
     }
 
+    /// <summary>Returns a hash of the ids that lead to each field which is not null. The items of a collection share theirs.</summary>
+    public static HashSet<long> PlacesIn(ReadOnlySpan<byte> value, SerializerSessionPool sessions)
+    {
+        using var session = sessions.GetSession();
+        var reader = Reader.Create(value, session);
+        HashSet<long> places = [];
+        AddPlaces(ref reader, ClassNames.ReadHeader(ref reader), place: 0, places);
+        return places;
+    }
+
+    private static void AddPlaces(ref Reader<SpanReaderInput> reader, Field field, long place, HashSet<long> places)
+    {
+        if (field.WireType == WireType.Reference && reader.ReadVarUInt32() == 0)
+            return;
+        places.Add(place);
+        if (field.WireType is not (WireType.Reference or WireType.TagDelimited))
+            Nesting.SkipValue(ref reader, field.WireType);
+        long section = 0, id = 0;
+        while (field.WireType == WireType.TagDelimited && ClassNames.ReadHeader(ref reader) is { IsEndObject: false } next)
+        {
+            section += next.IsEndBaseFields ? 1 : 0;
+            id = next.IsEndBaseFields ? 0 : id + next.FieldIdDelta;
+            if (!next.IsEndBaseFields)
+                AddPlaces(ref reader, next, Mix(place, section, id), places);
+        }
+    }
+
     private static long Mix(params ReadOnlySpan<long> parts) => Mix(MemoryMarshal.AsBytes(parts));
 
     private static long Mix(ReadOnlySpan<byte> bytes) => unchecked((long)XxHash3.HashToUInt64(bytes));

@@ -65,6 +65,33 @@ public sealed class UndoTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait(Procedure.Trait, "repair/undo.md#undo-only-some-members")]
+    public async Task Only_the_listed_wallets_get_their_member_back()
+    {
+        var manual = new Manual(_cluster);
+        (string, string)[] wallets = [("customer", "wallet"), ("Address.Street", "Balance")];
+        await AddAsync(150, "ann", "bob");
+        await BackUpAsync("good.backup");
+        await AddAsync(-145, "ann", "bob");
+        await BackUpAsync("bad.backup");
+
+        await manual.RunAsync("--dry-run", wallets);
+        var listed = await File.ReadAllLinesAsync(_cluster["streets.txt"], Cancelled);
+        Assert.Contains("put back\twallet/bob\twallet\tstates/default\tBalance: 150 -> 5", listed);
+        await File.WriteAllLinesAsync(_cluster["streets.txt"], listed.Where(line => !line.Contains("bob", StringComparison.Ordinal)), Cancelled);
+        await manual.RunAsync("--grains", wallets);
+
+        Assert.Equal((150, 5), (await ReadAsync("ann"), await ReadAsync("bob")));
+        manual.Finish();
+
+        Task BackUpAsync(string file) => Eventually.PollAsync(
+            async token => await _cluster.AskAsync(_cluster.Silos[0], ["backup", _cluster[file]], token) is { ExitCode: 0 },
+            file,
+            Cancelled,
+            ShardedSilos.Patience);
+    }
+
+    [Fact]
     [Trait(Procedure.Trait, "repair/restore.md#from-a-recovery-point")]
     public async Task A_cluster_without_any_disk_returns_from_the_store_with_balanced_books()
     {

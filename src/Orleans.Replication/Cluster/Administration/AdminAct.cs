@@ -56,6 +56,9 @@ internal sealed record AdminAct(OperatorRole Role, string Action, string Object)
             revert.Deletes ? "revert by deleting" : "plan revert",
             revert.Entries.Count == 0 ? "no entries" : $"{revert.Entries.Count} entries, from "
                 + $"{GrainOf(revert.Entries[0].Grain, "")} to {GrainOf(revert.Entries[^1].Grain, "")}"),
+        { RevertMembers: { Entries: [{ Entry: { } first }, ..] and [.., { Entry: { } last }] } members } => Change(
+            members.Writes ? "revert members" : "plan revert of members",
+            $"{members.Entries.Count} entries, from {GrainOf(first.Grain, "")} to {GrainOf(last.Grain, "")}"),
         _ => Unknown,
     };
 

@@ -16,6 +16,9 @@ internal sealed record ChangedEntry(EntryId Id, long ETag, ByteString Digest)
     /// <summary>True if the entry may have existed although the first backup lacks it. Then it must not be deleted.</summary>
     public bool IsInDoubt { get; init; }
 
+    /// <summary>True if the second backup lacks the entry, or has it as cleared or without items.</summary>
+    public bool IsDeleted { get; init; }
+
     public static ChangedEntry Of(RevertedEntry message) =>
         new(new(message.Provider, GrainKeys.Of(message.Grain)!.Value, message.Name), message.Etag, message.Digest);
 
@@ -96,6 +99,8 @@ internal sealed class BackupDifference(EntryReader good, EntryReader bad, StateF
 
     private static bool Exists(EntryRecord head) => !head.Layout.IsCleared(head.Record.Value);
 
+    private static bool IsEmpty(EntryRecord head) => !head.Record.Value.IsEmpty && head.Layout.CountItems(head.Record.Value) == 0;
+
     private bool HasProvider(EntryReader reader) =>
         filter.Provider is not { } name || reader.Map.Providers.Any(provider => provider.Has(name));
 
@@ -115,10 +120,9 @@ internal sealed class BackupDifference(EntryReader good, EntryReader bad, StateF
 
     private async Task<List<ChangedEntry>> FindReplacedAsync(EntryRecord[] page, CancellationToken cancellationToken)
     {
-        var versions = await bad.FindHeadsAsync(page.Select(head => head.Entry), withValues: false, cancellationToken)
-            .ToDictionaryAsync(head => head.Entry, head => head.Record.Version, cancellationToken: cancellationToken)
-            .ConfigureAwait(false);
-        var written = page.Where(head => Exists(head) && versions.GetValueOrDefault(head.Entry) != head.Record.Version)
+        var heads = await bad.FindHeadsAsync(page.Select(head => head.Entry), withValues: false, cancellationToken)
+            .ToDictionaryAsync(head => head.Entry, cancellationToken: cancellationToken).ConfigureAwait(false);
+        var written = page.Where(head => Exists(head) && heads.GetValueOrDefault(head.Entry).Record.Version != head.Record.Version)
             .Select(head => head.Entry).ToList();
         var before = await EntryDigests.ReadAsync(good, written, cancellationToken).ConfigureAwait(false);
         var after = await EntryDigests.ReadAsync(bad, written, cancellationToken).ConfigureAwait(false);
@@ -126,7 +130,8 @@ internal sealed class BackupDifference(EntryReader good, EntryReader bad, StateF
         [
             .. from entry in written
                where before[entry] != after.GetValueOrDefault(entry)
-               select new ChangedEntry(entry, versions.GetValueOrDefault(entry), before[entry]),
+               let head = heads.GetValueOrDefault(entry)
+               select new ChangedEntry(entry, head.Record.Version, before[entry]) { IsDeleted = !after.ContainsKey(entry) || IsEmpty(head) },
         ];
     }
 

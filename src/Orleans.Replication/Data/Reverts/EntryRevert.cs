@@ -14,6 +14,15 @@ internal sealed class EntryRevert(EntryReader reader, DataRoutes routes, EntryWr
 {
     private const int MaxParallel = 16;
 
+    /// <summary>Also true for such a state that Orleans keeps in grain storage.</summary>
+    public static bool IsTransactional(EntryId entry, RecordLayout layout, IServiceProvider services)
+    {
+        var transactions = RecordLayout.Of(DataNames.Transactions)!;
+        var declared = services.GetRequiredService<IDeclaredStates>()
+            .FindDeclaration(entry.Grain.Type, layout.CatalogNameOf(entry.Provider), entry.Name);
+        return layout == transactions || (declared is not null && transactions.TypeIn(declared) is not null);
+    }
+
     /// <exception cref="RpcException">The backups are of another cluster, or an entry is a transactional state.</exception>
     /// <exception cref="ArgumentException">A provider is unknown.</exception>
     public async Task<DataReply> RunAsync(RevertRequest request, CancellationToken cancellationToken)
@@ -71,10 +80,7 @@ internal sealed class EntryRevert(EntryReader reader, DataRoutes routes, EntryWr
     {
         var layout = reader.Map.Find(entry.Provider)?.Layout
             ?? throw new ArgumentException(reader.Map.Unknown(entry.Provider));
-        var transactions = RecordLayout.Of(DataNames.Transactions)!;
-        var declared = services.GetRequiredService<IDeclaredStates>()
-            .FindDeclaration(entry.Grain.Type, layout.CatalogNameOf(entry.Provider), entry.Name);
-        if (layout == transactions || (declared is not null && transactions.TypeIn(declared) is not null))
+        if (IsTransactional(entry, layout, services))
         {
             throw new RpcException(
                 FailureKind.Rejected,

@@ -1,9 +1,8 @@
 using System.IO.Hashing;
 using System.Runtime.InteropServices;
 using System.Text.Json;
-using System.Text.Json.Nodes;
 
-namespace Orleans.Replication.Cli;
+namespace Orleans.Replication.Data;
 
 internal enum ValueShape
 {
@@ -58,19 +57,30 @@ internal sealed class ValueTree
     /// <summary>Equal for equal values.</summary>
     public ulong Hash { get; }
 
-    /// <summary>True for the bytes that <see cref="ShownValues"/> returns in place of a value without JSON.</summary>
-    public bool IsBinary => Names is [ShownValues.BytesMember];
-
-    public static ValueTree Of(JsonNode? value)
+    /// <exception cref="InvalidOperationException">A text has half of a surrogate pair.</exception>
+    public static ValueTree Of(ReadOnlyMemory<byte> json)
     {
-        // A node throws if a name occurs twice, as in a dictionary with the key "$id". A document does not.
-        using var document = JsonSerializer.SerializeToDocument(value, ShownValues.OneLine);
+        using var document = JsonDocument.Parse(json, new JsonDocumentOptions { MaxDepth = 1100 });
         return new Reader().Read(document.RootElement, depth: 0);
     }
 
     public static ValueTree OfText(string text) => new(ValueShape.Text, text, type: null, [], []);
 
     public static ValueTree OfItems(ValueTree[] items) => new(ValueShape.List, "", type: null, items, []);
+
+    /// <summary>Returns the value at the end of some names; null if one of them is not a member.</summary>
+    public ValueTree? Find(IEnumerable<string> names)
+    {
+        var value = this;
+        foreach (var name in names)
+        {
+            if (Array.IndexOf(value.Names, name) is not (>= 0 and var position))
+                return null;
+            value = value.Children[position];
+        }
+
+        return value;
+    }
 
     private static ValueTree OfLiteral(string text) => new(ValueShape.Literal, text, type: null, [], []);
 

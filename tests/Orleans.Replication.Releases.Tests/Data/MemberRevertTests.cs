@@ -1,0 +1,65 @@
+using System.Text;
+using Orleans.Replication.Cli;
+using Orleans.Replication.Data;
+
+namespace Orleans.Replication.Releases.Tests.Data;
+
+/// <summary>The texts of <c>state revert --member</c>. The simulator runs the command.</summary>
+public sealed class MemberRevertTests
+{
+    [Theory]
+    [InlineData("A", "{'A':1,'B':2}", "{'A': 9, 'B':1.50,'X':'\\u00e9'}", "{'A': 1, 'B':1.50,'X':'\\u00e9'}")]
+    [InlineData("A", "{'A':1}", "{}", "{'A':1}")]
+    [InlineData("A", "{'A':1}", "{'$id':'1','$type':'T'}", "{'$id':'1','$type':'T','A':1}")]
+    [InlineData("A", "{}", "{'A':1}", "{}")]
+    [InlineData("A", "{}", "{'A':1,'B':2}", "{'B':2}")]
+    [InlineData("A", "{}", "{'$id':'1','A':[1],'B':2}", "{'$id':'1','B':2}")]
+    [InlineData("A.B", "{'A':{'B':null,'C':1}}", "{'A':{'B':2,'C':3}}", "{'A':{'B':null,'C':3}}")]
+    [InlineData("(value)", "[1]", "[2,3]", "[1]")]
+    [InlineData("D.$id", "{'D':{'$id':'2','k':1,'$id':'x'}}", "{'D':{'$id':'2','k':1,'$id':'y'}}", "{'D':{'$id':'2','k':1,'$id':'x'}}")]
+    [InlineData(
+        "L",
+        "{'$id':'1','L':[{'$id':'2'},{'$ref':'2'}]}",
+        "{'$id':'1','O':{'$id':'2'},'L':[],'P':{'$ref':'2'}}",
+        "{'$id':'1','O':{'$id':'2'},'L':[{'$id':'3'},{'$ref':'3'}],'P':{'$ref':'2'}}")]
+    public void One_member_is_replaced_and_every_other_byte_stays(string path, string good, string present, string expected)
+    {
+        var names = MemberPath.Parse(path).Names;
+        Assert.Null(Parse(good).FindObstacle(names) ?? Parse(present).FindObstacle(names));
+
+        var merged = Parse(present).With(names, Parse(good));
+
+        Assert.Equal(expected.Replace('\'', '"'), Encoding.UTF8.GetString(merged.Text.Span));
+    }
+
+    [Theory]
+    [InlineData("A.S", "{'A':{'$id':'2','S':1},'B':{'$ref':'2'}}", "share")]
+    [InlineData("B.S", "{'A':{'$id':'2','S':1},'B':{'$ref':'2'}}", "share")]
+    [InlineData("A", "{'A':{'$id':'2','S':1},'B':{'$ref':'2'}}", "share")]
+    [InlineData("B", "{'A':{'$id':'2','S':1},'B':[{'$ref':'2'}]}", "share")]
+    [InlineData("A.S", "{'A':null}", "missing")]
+    [InlineData("A.S", "{}", "missing")]
+    [InlineData("A.S", "{'A':{'$type':'T','$values':[]}}", "list")]
+    public void A_member_that_cannot_go_back_alone_has_an_obstacle(string path, string json, string expected) =>
+        Assert.Contains(expected, Parse(json).FindObstacle(MemberPath.Parse(path).Names), StringComparison.Ordinal);
+
+    [Theory]
+    [InlineData("Address", "Street")]
+    [InlineData("Prices", "tea bag", "Net")]
+    [InlineData("42", "a.b[c]")]
+    [InlineData("Zoë", "")]
+    [InlineData("a\"b\\u0041", "line\nbreak")]
+    public void A_path_is_read_as_the_history_prints_it(params string[] names) =>
+        Assert.Equal(names, MemberPath.Parse(names.Aggregate("", ValueText.PathOf)).Names);
+
+    [Theory]
+    [InlineData("")]
+    [InlineData("A.")]
+    [InlineData(".A")]
+    [InlineData("A..B")]
+    [InlineData("A[\"b]")]
+    [InlineData("A[b]c")]
+    public void A_malformed_path_is_refused(string path) => Assert.Throws<ArgumentException>(() => MemberPath.Parse(path));
+
+    private static StoredJson Parse(string json) => new(Encoding.UTF8.GetBytes(json.Replace('\'', '"')));
+}
