@@ -21,7 +21,12 @@ public sealed class AccountGrain([PersistentState("account")] IPersistentState<A
     public static readonly StateTrigger<Account, IAccountGrain> SendOutbox = new(
         "mails", grainType: "account", stateName: "account", when: one => one.Outbox.Length > 0, call: one => one.SendMails());
 
-    public static void Configure(ISiloBuilder silo) => silo.AddRaftGrainStorageAsDefault().AddStateIndex(ByEmail).AddStateTrigger(SendOutbox);
+    public static void Configure(ISiloBuilder silo) => silo
+        .AddRaftReplication(options => options.StrictGrains = options.RefuseBreakingChanges = true)
+        .UseRaftGrainDirectoryAsDefault()
+        .AddRaftGrainStorageAsDefault()
+        .AddStateIndex(ByEmail)
+        .AddStateTrigger(SendOutbox);
 
     public async Task<bool> SignUp(string email)
     {

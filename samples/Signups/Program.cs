@@ -6,7 +6,7 @@ const int Addresses = 20;
 const int Rivals = 3;
 
 var server = new MailServer();
-var builder = new InProcessTestClusterBuilder(3).AddRaftReplication();
+var builder = new InProcessTestClusterBuilder(3).AddRaftReplication().KeepGrainDirectory();
 builder.ConfigureSilo((_, silo) => AccountGrain.Configure(silo.ConfigureServices(services => services.AddSingleton(server))));
 await using var cluster = builder.Build();
 await cluster.DeployAsync();
