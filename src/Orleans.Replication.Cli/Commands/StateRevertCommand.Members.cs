@@ -55,7 +55,7 @@ internal sealed partial class StateRevertCommand
         var isDry = arguments.GetValue(_dryRun);
         var run = new MemberRevertRun(client, selection, plan, members, report) { MaxCharacters = arguments.GetValue(_values) ? 4000 : 60 };
         await CheckAsync(() => run.PlanAsync(listsAll: isDry, cancellationToken)).ConfigureAwait(false);
-        Note(arguments, DescribeMembers(revert, run));
+        NotePlan(revert, DescribeMembers(revert, run));
         if (isDry || plan[RevertStep.PutBack] == 0)
             return FinishMembers(revert, run, hasWritten: false);
 

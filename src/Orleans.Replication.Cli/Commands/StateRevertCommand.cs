@@ -105,6 +105,7 @@ internal sealed partial class StateRevertCommand : DataCommand
         var silo = new RevertRequests(client, first.Manifest!.Groups[0].Incarnation, good, bad)
         {
             ByValue = arguments.GetValue(_byValue),
+            KeepsDeleted = arguments.GetValue(_keepDeleted),
         };
 
         // Also without a difference, the backups must be of this cluster.
@@ -126,11 +127,7 @@ internal sealed partial class StateRevertCommand : DataCommand
         {
             Unchecked = arguments.GetValue(_unchecked),
         };
-        var run = new RevertRun(plan, silo, import, NoteLeft)
-        {
-            WholeGrains = arguments.GetValue(_wholeGrains),
-            KeepsDeleted = arguments.GetValue(_keepDeleted),
-        };
+        var run = new RevertRun(plan, silo, import, NoteLeft) { WholeGrains = arguments.GetValue(_wholeGrains) };
         using var values = new ShownValues(() => Task.FromResult(client), note => Note(arguments, note));
         await CheckAsync(async () =>
         {
@@ -140,7 +137,7 @@ internal sealed partial class StateRevertCommand : DataCommand
             await run.CheckAsync(cancellationToken).ConfigureAwait(false);
         }).ConfigureAwait(false);
 
-        Note(arguments, Describe(revert));
+        NotePlan(revert, Describe(revert));
         var writes = await ConfirmAsync(plan, arguments, cancellationToken).ConfigureAwait(false);
         if (writes)
             await WriteAsync(run, plan, arguments, cancellationToken).ConfigureAwait(false);
@@ -188,11 +185,16 @@ internal sealed partial class StateRevertCommand : DataCommand
             : throw new ArgumentException($"{option.Name} is a partial backup. A revert needs backups of the whole cluster.");
     }
 
+    private static void NotePlan(Revert revert, string counts) =>
+        Note(revert.Arguments, $"{counts} {revert.Selection.Listed?.Unused}".TrimEnd());
+
     private static string Describe(Revert revert)
     {
         var (plan, period) = (revert.Plan, revert.Period);
-        if (revert.Selection.HasEmptyList)
+        if (revert.Selection.Listed is { IsEmpty: true })
             return "The file of --grains lists no grain, so this revert repairs nothing.";
+        if (plan.IsEmpty && revert.Selection.Listed?.Unused is not null)
+            return $"{period}: this revert repairs nothing.";
         if (plan.IsEmpty)
         {
             return $"{period}: no selected entry differs, so this revert repairs nothing. If both backups have the damage, "

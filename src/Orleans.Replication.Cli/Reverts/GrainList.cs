@@ -1,5 +1,4 @@
 using System.Text.Json;
-using System.Text.RegularExpressions;
 using Orleans.Replication.Data;
 using Orleans.Runtime;
 
@@ -7,16 +6,22 @@ namespace Orleans.Replication.Cli;
 
 /// <summary>
 /// The file of <c>--grains</c>. Each line is a grain id, or a line of a dry run, which selects only its own entry. A line that
-/// names no grain of the backups is an error, so a file that was misread selects nothing by accident.
+/// names no entry of the backups is an error, so a file that was misread selects nothing by accident.
 /// </summary>
-internal sealed partial class GrainList
+internal sealed class GrainList
 {
-    private readonly Dictionary<GrainId, List<Listed>> _grains = [];
+    private readonly Dictionary<GrainId, List<GrainLine>> _grains = [];
 
-    /// <summary>The grains that have an entry which differs between the backups.</summary>
-    private readonly HashSet<GrainId> _found = [];
+    /// <summary>The numbers of the lines that have selected no entry so far.</summary>
+    private readonly HashSet<int> _unused = [];
 
     public bool IsEmpty => _grains.Count == 0;
+
+    /// <summary>Names the lines that select nothing; null if there is none. Read it after the whole selection.</summary>
+    public string? Unused => _unused.Count == 0
+        ? null
+        : $"{_unused.Count:N0} lines of --grains select nothing, the first in line {_unused.Min()}. Their entries are the same in both "
+            + "backups, or another option, such as --type, leaves them out.";
 
     /// <param name="map">Knows the grain types with a slash.</param>
     /// <exception cref="ArgumentException">The file is missing, or a line is invalid.</exception>
@@ -29,12 +34,13 @@ internal sealed partial class GrainList
         {
             try
             {
-                if (FieldsOf(text.Trim().TrimStart('\uFEFF')) is [[_, ..] id, .. var rest])
-                    list.Add(ListedText.ParseGrain(id, map), new(index + 1, id, rest));
+                if (GrainLine.Parse(index + 1, text.Trim().TrimStart('\uFEFF')) is { } line)
+                    list.Add(ListedText.ParseGrain(line.Id, map), line);
             }
             catch (Exception error) when (error is ArgumentException or FormatException or JsonException or InvalidOperationException)
             {
-                throw new ArgumentException($"Line {index + 1} of --grains is neither a grain id nor a line of a dry run. {error.Message}", error);
+                throw new ArgumentException(
+                    $"Line {index + 1} of --grains is neither a grain id nor a line of a dry run. {error.Message}", error);
             }
         }
 
@@ -43,76 +49,52 @@ internal sealed partial class GrainList
 
     public bool Selects(EntryId entry)
     {
-        if (!_grains.TryGetValue(entry.Grain, out var lines))
-            return false;
-        _found.Add(entry.Grain);
-        return lines.Exists(line => line.Selects(entry));
+        var lines = LinesOf(entry);
+        _unused.ExceptWith(lines.Select(line => line.Number));
+        return lines.Count > 0;
+    }
+
+    /// <summary>An operator who removes a member from a line wants to keep its value, but a line selects its whole entry.</summary>
+    /// <param name="paths">All values of <c>--member</c>.</param>
+    /// <param name="due">Those that would go back in this entry.</param>
+    /// <exception cref="ArgumentException">The lines of the entry show some members, but not one that would go back.</exception>
+    public void RequireShown(EntryId entry, IReadOnlyList<string> paths, IEnumerable<string> due)
+    {
+        var lines = LinesOf(entry).FindAll(line => paths.Any(line.Shows));
+        if (lines.Count > 0 && due.FirstOrDefault(path => !lines.Exists(line => line.Shows(path))) is { } hidden)
+        {
+            throw new ArgumentException(
+                $"Line {lines[0].Number} of --grains does not show '{hidden}', which would go back too. To choose other grains for "
+                + "each member, run the command once for each --member, with a list of its own.");
+        }
     }
 
     /// <summary>Call it after all entries were offered to <see cref="Selects"/>.</summary>
-    /// <exception cref="ArgumentException">A listed grain is in none of the backups.</exception>
+    /// <exception cref="ArgumentException">A line names an entry that is in none of the backups.</exception>
     public async Task RequireKnownAsync(EntryReader good, EntryReader bad, CancellationToken cancellationToken)
     {
-        foreach (var (grain, lines) in _grains.Where(one => !_found.Contains(one.Key)))
+        foreach (var (grain, lines) in _grains)
         {
-            var entries = good.ReadAsync(new(), grain, withValues: false, cancellationToken)
-                .Concat(bad.ReadAsync(new(), grain, withValues: false, cancellationToken));
-            if (!await entries.AnyAsync(cancellationToken).ConfigureAwait(false))
+            foreach (var line in lines.Where(one => _unused.Contains(one.Number)))
             {
+                var entries = good.ReadAsync(new(), grain, withValues: false, cancellationToken)
+                    .Concat(bad.ReadAsync(new(), grain, withValues: false, cancellationToken));
+                if (await entries.AnyAsync(found => line.Selects(found.Entry), cancellationToken).ConfigureAwait(false))
+                    continue;
                 throw new ArgumentException(
-                    $"Line {lines[0].Number} of --grains names '{lines[0].Id}', which neither backup has. Correct or remove that line. "
-                    + "Save the file as UTF-8, with the tabs of the dry run.");
+                    $"Line {line.Number} of --grains names '{string.Join(' ', [line.Id, .. line.Entry])}', which neither backup has. "
+                    + "Correct or remove that line. Save the file as UTF-8, with the tabs of the dry run.");
             }
         }
     }
 
-    /// <returns>The grain id, and the name and the provider if the line has them. Nothing for a line that selects nothing.</returns>
-    private static string[] FieldsOf(string line)
-    {
-        if (line is ['{', ..])
-        {
-            using var json = JsonDocument.Parse(line, new() { MaxDepth = ShownValues.OneLine.MaxDepth });
-            string? Field(string name) => json.RootElement.TryGetProperty(name, out var value) ? value.GetString() : null;
-            return Field("grain") is not { } grain ? []
-                : (Field("name"), Field("provider")) is ({ } name, { } provider) ? [grain, ListedText.Of(name), provider]
-                : [grain];
-        }
+    private List<GrainLine> LinesOf(EntryId entry) => _grains.GetValueOrDefault(entry.Grain)?.FindAll(line => line.Selects(entry)) ?? [];
 
-        if (Remark().IsMatch(line))
-            return [];
-
-        // A spreadsheet saves the tabs as commas or semicolons, and an editor may turn them into spaces.
-        if (Step().Match(line) is not { Success: true } step)
-            return [Unquote(line.Split('\t')[0])];
-        var separator = step.Groups["separator"].Value;
-        var options = separator == " " ? StringSplitOptions.RemoveEmptyEntries : StringSplitOptions.None;
-        var fields = Array.ConvertAll(line[step.Length..].Split(separator, options), field => Unquote(field.Trim()));
-        return fields is [var id, var stateName, var place, ..] && place.Contains('/', StringComparison.Ordinal)
-            ? [id, stateName, place]
-            : [.. fields.Take(1)];
-    }
-
-    private static string Unquote(string field) =>
-        field is ['"', .. var inner, '"'] ? inner.Replace("\"\"", "\"", StringComparison.Ordinal) : field;
-
-    /// <summary>An empty line, a comment, a value of <c>--values</c>, or the last line of a dry run.</summary>
-    [GeneratedRegex("""^(?:[",;\s]*$|\#|(?:to|bad):\s|"?Nothing[ ]was[ ]written\.)""")]
-    private static partial Regex Remark();
-
-    [GeneratedRegex("""^"?(?:put back|delete|done|changed|kept|in doubt|deleted|not exact)"?(?<separator>[\t,; ])""")]
-    private static partial Regex Step();
-
-    private void Add(GrainId grain, Listed line)
+    private void Add(GrainId grain, GrainLine line)
     {
         if (!_grains.TryGetValue(grain, out var lines))
             _grains[grain] = lines = [];
         lines.Add(line);
-    }
-
-    /// <param name="Entry">The name and the provider as they are printed; empty for all entries of the grain.</param>
-    private sealed record Listed(int Number, string Id, string[] Entry)
-    {
-        public bool Selects(EntryId entry) =>
-            Entry is not [var name, var provider] || (name == ListedText.Of(entry.Name) && provider == DataFiles.Printable(entry.Provider));
+        _unused.Add(line.Number);
     }
 }

@@ -49,6 +49,8 @@ internal sealed class MemberRevertRun(AdminClient client, RevertSelection select
                 compared ??= result.Problem.Length == 0 ? entry.Id : null;
                 if (StepOf(result) is not { } step)
                     continue;
+                var due = result.Members.Where(member => member.Verdict == RevertVerdict.Unchanged);
+                selection.Listed?.RequireShown(entry.Id, paths, due.Select(member => paths[member.Path]));
                 plan.Add(new(entry, step));
                 if (listsAll || StaysDamaged(result))
                     List(entry.Id, step, result);
@@ -58,8 +60,9 @@ internal sealed class MemberRevertRun(AdminClient client, RevertSelection select
         if (compared is { } example && paths.Where((_, position) => !_known.Contains(position)).FirstOrDefault() is { } unknown)
         {
             throw new ArgumentException(
-                $"No state that differs between the backups has the member '{unknown}'. Upper and lower case count, and a list goes back "
-                + $"whole, so name no item. 'state get {ListedText.Of(example.Grain)}' shows the members of one such state.");
+                $"No state that differs between the backups has the member '{unknown}'. Upper and lower case count. Write a key with "
+                + "a dot as Prices[\"a.b\"]. A list goes back whole, so name no item. "
+                + $"'state get {ListedText.Of(example.Grain)}' shows the members of one such state.");
         }
     }
 

@@ -13,6 +13,9 @@ internal sealed class RevertRequests(AdminClient client, string incarnation, Ent
     /// <summary>True to compare the content of an entry that has another etag.</summary>
     public bool ByValue { get; init; }
 
+    /// <summary>True if an entry that is deleted or cleared does not come back, and is no reason to stop.</summary>
+    public bool KeepsDeleted { get; init; }
+
     /// <summary>True if a grain could not be deactivated.</summary>
     public bool MayBeActive { get; private set; }
 
@@ -30,6 +33,13 @@ internal sealed class RevertRequests(AdminClient client, string incarnation, Ent
             var planned = ByValue && verdict == RevertVerdict.Changed
                 ? await CompareValueAsync(entry, contents.Dequeue(), cancellationToken).ConfigureAwait(false)
                 : new(entry, StepOf(entry, verdict));
+
+            // A silo of release 0.7.0 does not say which entries are gone. They then count as changed.
+            var staysDeleted = planned.Step == RevertStep.PutBack
+                ? entry.IsDeleted
+                : planned.Step == RevertStep.Changed && reply.AreGone.ElementAtOrDefault(steps.Count);
+            if (KeepsDeleted && staysDeleted)
+                planned = planned with { Step = RevertStep.Deleted };
             steps.Add(entry.IsInDoubt ? new(entry, RevertStep.InDoubt) : planned);
         }
 

@@ -13,9 +13,6 @@ internal sealed class RevertRun(RevertPlan plan, RevertRequests silo, RevertImpo
     /// <summary>True if all entries of a grain stay when one does.</summary>
     public bool WholeGrains { get; init; }
 
-    /// <summary>True if an entry that was deleted or cleared between the backups does not come back.</summary>
-    public bool KeepsDeleted { get; init; }
-
     /// <summary>True if a grain could not be deactivated.</summary>
     public bool MayBeActive => _mayBeActive || silo.MayBeActive;
 
@@ -29,10 +26,7 @@ internal sealed class RevertRun(RevertPlan plan, RevertRequests silo, RevertImpo
         {
             var steps = await silo.CompareAsync(page, cancellationToken).ConfigureAwait(false);
             foreach (var planned in steps)
-            {
-                var staysDeleted = KeepsDeleted && planned is { Step: RevertStep.PutBack, Entry.IsDeleted: true };
-                plan.Add(staysDeleted ? planned with { Step = RevertStep.Deleted } : planned);
-            }
+                plan.Add(planned);
         }
 
         foreach (var planned in WholeGrains ? plan.ReadAll().Where(plan.Splits) : [])

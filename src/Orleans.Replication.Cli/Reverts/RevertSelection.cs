@@ -16,8 +16,7 @@ internal sealed class RevertSelection(EntryReader good, EntryReader bad, List<St
 
     public EntryReader Bad => bad;
 
-    /// <summary>True for a list without a line, which selects nothing.</summary>
-    public bool HasEmptyList => listed is { IsEmpty: true };
+    public GrainList? Listed => listed;
 
     /// <inheritdoc cref="BackupDifference.RequireComplete"/>
     public void RequireComplete(IEnumerable<string> needed) => _differences[0].RequireComplete(needed);

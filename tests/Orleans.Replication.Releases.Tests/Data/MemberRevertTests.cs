@@ -61,5 +61,24 @@ public sealed class MemberRevertTests
     [InlineData("A[b]c")]
     public void A_malformed_path_is_refused(string path) => Assert.Throws<ArgumentException>(() => MemberPath.Parse(path));
 
+    [Theory]
+    [InlineData("put back\tc/1\ts\tstorage/Default\tP[\"a b\"]: 1 -> 2")]
+    [InlineData("put back,c/1,s,storage/Default,\"P[\"\"a b\"\"]: 1 -> 2\"")]
+    [InlineData("put back  c/1  s  storage/Default  P[\"a b\"]: 1 -> 2")]
+    [InlineData("""{"grain":"c/1","name":"s","provider":"storage/Default","members":[{"path":"P[\"a b\"]"}]}""")]
+    public void A_line_of_a_dry_run_is_read_as_an_editor_or_a_spreadsheet_saves_it(string text)
+    {
+        var line = GrainLine.Parse(1, text)!;
+
+        Assert.Equal(["c/1", "s", "storage/Default"], [line.Id, .. line.Entry]);
+        Assert.True(line.Shows("P[\"a b\"]"));
+        Assert.False(line.Shows("P"));
+    }
+
+    [Theory]
+    [InlineData("c/1\tc/2")]
+    [InlineData("put back\tc/1\ts\tstorage/Default\tA: 1 -> 2put back\tc/2\ts\tstorage/Default\tA: 1 -> 2")]
+    public void A_line_with_two_grains_is_refused(string text) => Assert.Throws<FormatException>(() => GrainLine.Parse(1, text));
+
     private static StoredJson Parse(string json) => new(Encoding.UTF8.GetBytes(json.Replace('\'', '"')));
 }

@@ -55,6 +55,8 @@ internal sealed class EntryRevert(EntryReader reader, DataRoutes routes, EntryWr
         reply.Verdicts.AddRange(entries.Select(one => !changed.Contains(one.Id) ? RevertVerdict.Unchanged
             : digests.GetValueOrDefault(one.Id, Google.Protobuf.ByteString.Empty) == one.Asked.Digest ? RevertVerdict.Done
             : RevertVerdict.Changed));
+        reply.AreGone.AddRange(
+            entries.Select(one => !heads.TryGetValue(one.Id, out var head) || head.Layout.IsCleared(head.Record.Value)));
         if (!request.WithContents)
             return reply;
         var compared = entries.Where((_, index) => reply.Verdicts[index] == RevertVerdict.Changed).Select(one => one.Id);

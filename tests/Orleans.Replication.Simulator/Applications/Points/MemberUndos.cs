@@ -46,6 +46,11 @@ internal sealed class MemberUndos(SenderCluster cluster, string type)
 
         await it.RunAsync($"{revert} --grains {await it.SaveAsync("", Encoding.UTF8)} --yes", 0, "lists no grain");
         await it.RunAsync($"{revert} --grains {await it.SaveAsync("sender/a\nsender/x", Encoding.UTF8)} --yes", 2, "Line 2", "Nothing was written");
+        var misnamed = await it.SaveAsync(edited.Replace("storage/Default", "storage/Other", StringComparison.Ordinal), Encoding.UTF8);
+        await it.RunAsync($"{revert} --grains {misnamed} --yes", 2, "which neither backup has");
+        var whole = await it.SaveAsync(edited, Encoding.UTF8);
+        await it.RunAsync($"{revert} --member Home --grains {whole} --yes", 2, "does not show 'Home'");
+        await it.RunAsync($"{revert} --prefix c --grains {whole} --yes", 0, "2 lines of --grains select nothing");
         await it.RunAsync($"{revert} --grains {await it.SaveAsync(edited, Encoding.Unicode)} --yes", 0, "members of 2 entries");
 
         await it.RequireStreetsAsync(("a", "High Street"), ("b b", "High Street"), ("c", null));
@@ -56,17 +61,18 @@ internal sealed class MemberUndos(SenderCluster cluster, string type)
     public static Task A_revert_of_whole_entries_can_keep_the_deleted_ones_away(Simulation sim) =>
         RunAsync(sim, Senders.Stored, isBinary: false, async it =>
         {
-            await it.ReplaceAsync(Good, "damaged", "cleared", "deleted");
+            await it.ReplaceAsync(Good, "damaged", "cleared", "deleted", "later");
             var good = await it.BackUpAsync();
-            await it.ReplaceAsync(Blanked, "damaged");
+            await it.ReplaceAsync(Blanked, "damaged", "later");
             await it.DeleteAsync("cleared");
             await it.RunAsync("state delete-all --type sender --prefix deleted --yes", 0);
             var revert = $"state revert --to {good} --bad {await it.BackUpAsync()} --type sender";
+            await it.DeleteAsync("later");
 
             await it.RunAsync($"{revert} --keep-deleted --dry-run", 0, "deleted\tsender/cleared", "deleted\tsender/deleted");
-            await it.RunAsync($"{revert} --keep-deleted --yes", 0, "Put back 1 entries", "2 stay deleted");
-            await it.RequireStreetsAsync(("damaged", "High Street"), ("cleared", null), ("deleted", null));
-            await it.RunAsync($"{revert} --yes", 0, "Put back 2 entries");
+            await it.RunAsync($"{revert} --keep-deleted --yes", 0, "Put back 1 entries", "3 stay deleted");
+            await it.RequireStreetsAsync(("damaged", "High Street"), ("cleared", null), ("deleted", null), ("later", null));
+            await it.RunAsync($"{revert} --skip-changed --yes", 1, "Put back 2 entries", "changed\tsender/later");
         });
 
     [Scenario]
