@@ -32,25 +32,31 @@ internal sealed class ContractFile(string path, bool mayWrite)
         var lines = ContractText.Write(retired.AddTo(build));
         var formerLines = ContractText.Write(former);
 
-        // The remarks need not be current on a build server. So an upgrade of this package fails no build.
-        if (!mayWrite)
-        {
-            lines = ContractText.WithoutRemarks(lines);
-            formerLines = ContractText.WithoutRemarks(formerLines);
-        }
-
-        if (lines == formerLines && (former.HasMarks || !mayWrite))
+        // The remarks need not be current if the file cannot be written. So an upgrade of this package fails no build.
+        var plainLines = ContractText.WithoutRemarks(lines);
+        var formerPlainLines = ContractText.WithoutRemarks(formerLines);
+        var isSufficient = plainLines == formerPlainLines;
+        if (mayWrite ? lines == formerLines && former.HasMarks : isSufficient)
             return notes;
         if (!mayWrite)
         {
             throw new ReplicationConfigurationException(
                 $"'{path}' is {(text is null ? "missing" : "outdated")}. The variable CI is set, so the file is not written. Run "
-                + $"this test on your machine, and check the file in.{(text is null ? "" : Differences(formerLines, lines))}");
+                + $"this test on your machine, and check the file in.{(text is null ? "" : Differences(formerPlainLines, plainLines))}");
         }
 
         var lineEnd = text?.Contains("\r\n", StringComparison.Ordinal) == true ? "\r\n" : "\n";
-        Directory.CreateDirectory(Path.GetDirectoryName(path)!);
-        File.WriteAllText(path, $"{Header}\n\n{lines}".ReplaceLineEndings(lineEnd));
+        try
+        {
+            Directory.CreateDirectory(Path.GetDirectoryName(path)!);
+            File.WriteAllText(path, $"{Header}\n\n{lines}".ReplaceLineEndings(lineEnd));
+        }
+        catch (Exception error)
+            when (isSufficient && error is IOException or UnauthorizedAccessException && File.ReadAllText(path) == text)
+        {
+            // The checkout is read-only.
+        }
+
         return notes;
     }
 

@@ -27,6 +27,18 @@ internal static class BinaryDecoder
         "The value has a member that this build lacks, and a codec that calls ForkFrom. Orleans cannot read both together. "
         + "Add that member again, or let the codec read without ForkFrom.";
 
+    /// <summary>All readers of a stream share one position. So a codec that forks its reader may misread a replay.</summary>
+    private enum ReplayOutcome
+    {
+        Exact,
+
+        /// <summary>A codec has forked, and has kept within its field.</summary>
+        Forked,
+
+        /// <summary>A codec has forked, and has lost its position.</summary>
+        Failed,
+    }
+
     /// <summary>Decodes a value that any build may have written.</summary>
     public static T? Decode<T>(SerializerSessionPool sessions, ReadOnlyMemory<byte> bytes) =>
         Decode(sessions, sessions.CodecProvider.GetCodec<T>(), new(bytes));
@@ -58,11 +70,12 @@ internal static class BinaryDecoder
             failure = error;
         }
 
-        if (TryReplay(sessions, codec, bytes.Whole(), classes, out var replayed))
-            return replayed;
+        var replay = Replay(sessions, codec, bytes.Whole(), classes, out var replayed);
 
-        // Without a replay, Orleans' result is all there is. Its classes are right unless it has counted a name twice.
-        return failure is null && !skipped!.NameClass ? first : throw new InvalidDataException(NoReplay, failure);
+        // Orleans' result has the right classes unless it has counted a name twice. A fork is safe in that read.
+        if (replay != ReplayOutcome.Exact && failure is null && !skipped!.NameClass)
+            return first;
+        return replay != ReplayOutcome.Failed ? replayed : throw new InvalidDataException(NoReplay, failure);
     }
 
     /// <summary>Decodes a value that this process has just written, so that no member is skipped.</summary>
@@ -103,8 +116,7 @@ internal static class BinaryDecoder
         }
     }
 
-    /// <returns>False if a codec has forked its reader. All readers of a stream share one position, so it may have misread.</returns>
-    private static bool TryReplay<T>(
+    private static ReplayOutcome Replay<T>(
         SerializerSessionPool sessions, IFieldCodec<T> codec, ReadOnlyMemory<byte> bytes, List<Type?>? classes, out T? value)
     {
         using var session = sessions.GetSession();
@@ -114,13 +126,13 @@ internal static class BinaryDecoder
         {
             var reader = Reader.Create(stream, session);
             value = codec.ReadValue(ref reader, reader.ReadFieldHeader());
+            return !stream.IsForked ? ReplayOutcome.Exact : stream.IsInStep ? ReplayOutcome.Forked : ReplayOutcome.Failed;
         }
         catch (Exception error) when (stream.IsForked && error is not OutOfMemoryException)
         {
             value = default;
+            return ReplayOutcome.Failed;
         }
-
-        return !stream.IsForked;
     }
 
     /// <summary>

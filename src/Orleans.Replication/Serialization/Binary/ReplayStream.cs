@@ -37,6 +37,7 @@ internal sealed class ReplayStream(ReadOnlyMemory<byte> source, SerializerSessio
     private int _valueEnd;
     private int _at;
     private int _depth;
+    private bool _hasOverrun;
 
     /// <summary>The last field, if it matters whether Orleans skips it.</summary>
     private OfferedField? _offered;
@@ -64,6 +65,9 @@ internal sealed class ReplayStream(ReadOnlyMemory<byte> source, SerializerSessio
     /// <summary>True if a codec has forked its reader. Orleans itself seeks only forward from the current position.</summary>
     public bool IsForked { get; private set; }
 
+    /// <summary>After the read: true if no block was read across the end of a field, and each object was read to its end.</summary>
+    public bool IsInStep => !_hasOverrun && _depth == 0 && _at == _valueEnd;
+
     private ReferencedObjectCollection Objects => session.ReferencedObjects;
 
     public override int ReadByte()
@@ -82,6 +86,7 @@ internal sealed class ReplayStream(ReadOnlyMemory<byte> source, SerializerSessio
             return buffer.Length;
         }
 
+        _hasOverrun |= _headerAt == _header.WrittenCount && _at < _valueEnd;
         foreach (ref var one in buffer)
             one = (byte)ReadByte();
         return buffer.Length;

@@ -27,10 +27,19 @@ internal static partial class MemberNames
     /// True if the new member has an [Id] in the same section. Only then does <c>PriceV1</c> count too. Among the parameters of
     /// a record, <c>PriceV2</c> is as likely to be an inserted one.
     /// </param>
-    public static bool IsFormerName(string? longer, string name, bool keepsIds) =>
-        Plain(name) is { Length: > 0 } plain && Plain(longer).Contains(plain, StringComparison.OrdinalIgnoreCase)
-        && FormerMark().Match(Plain(longer).Replace(plain, "", StringComparison.OrdinalIgnoreCase)) is { Success: true } mark
-        && (keepsIds || !mark.Groups["version"].Success);
+    public static bool IsFormerName(string? longer, string name, bool keepsIds)
+    {
+        var (whole, plain) = (Plain(longer), Plain(name));
+
+        // The mark can contain a short name too, as in OldL. So each occurrence is tried alone.
+        for (var at = 0; plain.Length > 0 && (at = whole.IndexOf(plain, at, StringComparison.OrdinalIgnoreCase)) >= 0; at++)
+        {
+            if (FormerMark().Match(whole.Remove(at, plain.Length)) is { Success: true } mark && (keepsIds || !mark.Groups["version"].Success))
+                return true;
+        }
+
+        return false;
+    }
 
     /// <summary>True if the application has marked a member, or the property of a backing field. Its value may then be lost.</summary>
     public static bool IsObsolete(MemberInfo member) =>

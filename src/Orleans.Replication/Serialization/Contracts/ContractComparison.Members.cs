@@ -162,7 +162,8 @@ internal sealed partial class ContractComparison
             .ToHashSet(StringComparer.OrdinalIgnoreCase);
         var live = former.Values.FindAll(value => !value.IsRetired);
         var lacking = live.Concat(former.RetiredByName).Where(value => !names.Contains(value.StoredName)).ToList();
-        lacking.ForEach(value => _retired.AddByName(now, value));
+        foreach (var value in lacking.Where(value => value.IsRetired || _retired.IsRollback))
+            _retired.AddByName(now, value);
 
         // A retired name may stay absent. But a new name with its number is probably meant to read its records.
         var newNumbers = now.Values.ExceptBy(live.Select(value => value.Name), value => value.Name).Select(value => value.Number).ToHashSet();

@@ -271,7 +271,8 @@ internal sealed partial class ContractComparison
             }
             else if (!now.Subclasses.Exists(one => one.IsOpaque && one.Arguments[0].Name == subclass.Type.Name))
             {
-                _retired.Add(now, subclass.Type, _formerSet, _former.Format);
+                if (isRetired || _retired.IsRollback)
+                    _retired.Add(now, subclass.Type, _formerSet, _former.Format);
                 if (!isRetired)
                     Break(path, $"can hold a stored {subclass.Type}, which this build lacks. Keep that class. {RenameAdvice(subclass.Name)}");
             }

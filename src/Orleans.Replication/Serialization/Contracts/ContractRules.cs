@@ -73,9 +73,9 @@ internal static class ContractRules
             return new(own, noted, Break: null, isCurrent ? null : contract);
         if (isCurrent)
             return new(own, noted, Break: null, former.WithMarksOf(contract));
-        var retired = new Retirements();
-        var found = ContractComparison.Compare(former, formerState, contract, own.State, retired);
         var hasServed = HasServed(noted, own.Hash);
+        var retired = new Retirements { IsRollback = hasServed };
+        var found = ContractComparison.Compare(former, formerState, contract, own.State, retired);
         var isOpen = found.Breaks.Count > 0 && !hasServed && !permits.Contains(own.Permit);
         var text = found.Summary.Length > MaxBreakLength ? $"{found.Summary[..MaxBreakLength]}…" : found.Summary;
         return new(own, noted, isOpen ? new(own.Hash, own.Permit, text) : null, retired.AddTo(contract))

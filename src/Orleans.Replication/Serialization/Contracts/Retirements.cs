@@ -11,6 +11,12 @@ internal sealed class Retirements
     /// <summary>The classes of retired members and subclasses. The later build may lack them.</summary>
     private readonly List<TypeContract> _left = [];
 
+    /// <summary>
+    /// True if the later build has served before. Only then can a subclass or a stored name of an enum go without a break. After a
+    /// break, the team has decided about those records, so nothing of that kind is retired.
+    /// </summary>
+    public bool IsRollback { get; init; }
+
     /// <param name="owner">The class of the later build.</param>
     /// <param name="former">Has the classes of the member, in <paramref name="formerFormat"/>.</param>
     public void Add(TypeContract owner, MemberContract member, ContractSet former, string formerFormat)
