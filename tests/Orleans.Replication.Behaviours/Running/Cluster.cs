@@ -113,6 +113,14 @@ public sealed class Cluster : IAsyncDisposable
         }
     }
 
+    /// <summary>Starts one silo with its folder. The caller has stopped that silo's host.</summary>
+    public Task StartAgainAsync(int silo)
+    {
+        _hosts[silo].Dispose();
+        _hosts[silo] = BuildSilo(silo);
+        return _hosts[silo].StartAsync();
+    }
+
     /// <summary>Stops all silos but the first <paramref name="keep"/>.</summary>
     public async Task StopAsync(int keep = 0)
     {
