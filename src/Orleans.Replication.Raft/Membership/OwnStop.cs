@@ -19,6 +19,9 @@ internal sealed class OwnStop(
     /// <summary>The peers that have answered their last notice.</summary>
     private readonly ConcurrentDictionary<string, GroupResponse> _answers = new();
 
+    /// <summary>The peers whose last notice has failed.</summary>
+    private readonly ConcurrentDictionary<string, bool> _absent = new();
+
     /// <summary>The last answer of a leader.</summary>
     private volatile LeaderAnswer? _leader;
 
@@ -77,6 +80,8 @@ internal sealed class OwnStop(
                 notDueAt = time.GetTimestamp();
                 if (leader is { MovesVotes: false } || time.GetElapsedTime(leader?.At ?? began) > notices.Patience)
                     return;
+                if (HasLostMajority(engine.Configuration.Configuration))
+                    return;
             }
 
             await Task.Delay(PollInterval, time, cancellationToken).ConfigureAwait(false);
@@ -99,6 +104,10 @@ internal sealed class OwnStop(
             && (members.Voters.Count > options.MaxVoters || members.Members.Any(member => IsSpare(member) && Stays(member)));
     }
 
+    /// <summary>Then no leader can answer, and no vote can move.</summary>
+    private bool HasLostMajority(GroupConfiguration members) =>
+        members.Voters.Count(voter => !_absent.ContainsKey(voter.Id)) <= members.Voters.Count / 2;
+
     private bool IsSpare(RaftMember member) =>
         member.Role == RaftMemberRole.Learner && options.IsStandby?.Invoke(member.Id) != true;
 
@@ -113,6 +122,7 @@ internal sealed class OwnStop(
             if (response.Answer == Answer.Ok)
             {
                 _answers[id] = response;
+                _absent.TryRemove(id, out _);
                 if (response.Leader == id)
                     _leader = new(response.MovesVotes, time.GetTimestamp());
                 return;
@@ -124,6 +134,7 @@ internal sealed class OwnStop(
         }
 
         _answers.TryRemove(id, out _);
+        _absent[id] = true;
     }
 
     private sealed record LeaderAnswer(bool MovesVotes, long At);

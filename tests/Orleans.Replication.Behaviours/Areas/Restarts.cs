@@ -12,12 +12,12 @@ public static class Restarts
 
     private static readonly TimeSpan PromptStop = TimeSpan.FromSeconds(25);
 
-    /// <summary>The cluster has one voter and one learner, and may grow. After a restart, the voter must not need the learner.</summary>
+    /// <summary>The cluster starts with one voter, and may grow. The second silo gets a vote, and a restart does not change that.</summary>
     [Behaviour]
-    public static async Task OnlyVoterWithOneLearner(Facts facts)
+    public static async Task GrowingClusterKeepsItsVoters(Facts facts)
     {
         await using var cluster = await Cluster.StartAsync(silos: 2, settings: ["Voters=1", "MaxVoters=3", LongWait]);
-        var voter = (await WaitForVotersAsync(cluster, 1))[0];
+        var voter = (await WaitForVotersAsync(cluster, 2))[0];
         await StopAsync(cluster, voter);
         await cluster.StartAgainAsync(voter);
         facts.Note("the voters after the restart", CountVoters(cluster.Silos[voter]));

@@ -11,7 +11,7 @@ internal readonly record struct ReplicaPosition(string? Incarnation, long Index)
 
 /// <summary>
 /// The key and the replicas of a removed silo with <see cref="RaftReplicationOptions.DisposableDataDirectory"/>. Its stop writes
-/// the file <c>removed</c>. Its next start moves them to a folder <c>set-aside-N</c>, and joins as a new silo. They may be the
+/// the file <c>left-cluster</c>. Its next start moves them to a folder <c>set-aside-N</c>, and joins as a new silo. They may be the
 /// last copy of the data (SAFETY 40), so that folder is a complete data folder.
 /// </summary>
 internal sealed class SetAsideFolder(string path)
@@ -22,7 +22,7 @@ internal sealed class SetAsideFolder(string path)
     private const string Unfinished = "setting-aside";
 
     /// <summary>Has the incarnation of <c>default</c>, and then a line <c>INDEX NAME</c> for each group.</summary>
-    private const string Mark = "removed";
+    private const string Mark = "left-cluster";
 
     /// <summary>Other files may belong to the application, or be backups.</summary>
     private static readonly string[] FilesOfMember =
@@ -73,15 +73,13 @@ internal sealed class SetAsideFolder(string path)
             Renames.Move(Path.Combine(data, name), Path.Combine(unfinished, name));
         DurableFile.SyncFolder(unfinished);
         DurableFile.SyncFolder(data);
-        var number = FindAll(data).Select(folder => NumberOf(folder.FullName)).DefaultIfEmpty().Max() + 1;
+        var number = FindNumbered(data).Select(NumberOf).DefaultIfEmpty().Max() + 1;
         DurableFile.RenameFolder(unfinished, Path.Combine(data, FormattableString.Invariant($"{Prefix}{number}")));
     }
 
-    /// <summary>Returns the folders in a data folder, the oldest first.</summary>
-    public static List<SetAsideFolder> FindAll(string dataDirectory) => Directory.Exists(dataDirectory)
-        ? [.. Directory.EnumerateDirectories(dataDirectory, Prefix + "*", new EnumerationOptions { IgnoreInaccessible = true })
-            .Where(folder => NumberOf(folder) > 0).OrderBy(NumberOf).Select(folder => new SetAsideFolder(folder))]
-        : [];
+    /// <summary>Returns the folders in a data folder, the oldest first. A folder without the mark belongs to someone else.</summary>
+    public static List<SetAsideFolder> FindAll(string dataDirectory) =>
+        [.. FindNumbered(dataDirectory).Where(IsMarked).OrderBy(NumberOf).Select(folder => new SetAsideFolder(folder))];
 
     /// <summary>Deletes this folder if the replicas of this silo have everything that it has.</summary>
     /// <param name="applied">The replicas of this silo that serve, by the names of their groups.</param>
@@ -101,10 +99,11 @@ internal sealed class SetAsideFolder(string path)
 
         foreach (var folder in new[] { LogHolder.PathOf(path), deleted }.Where(Directory.Exists))
             HeldFiles.DeleteFolder(folder);
-        foreach (var file in FilesOfMember)
+        foreach (var file in FilesOfMember.Except([Mark]))
             HeldFiles.Delete(Path.Combine(path, file));
-        if (Directory.EnumerateFileSystemEntries(path).Any())
+        if (Directory.EnumerateFileSystemEntries(path).Any(entry => Path.GetFileName(entry) != Mark))
             return "it has files that this silo has not moved there";
+        HeldFiles.Delete(Path.Combine(path, Mark));
         HeldFiles.DeleteFolder(path, recursive: false);
         return null;
     }
@@ -130,6 +129,11 @@ internal sealed class SetAsideFolder(string path)
 
         return null;
     }
+
+    private static IEnumerable<string> FindNumbered(string dataDirectory) => Directory.Exists(dataDirectory)
+        ? Directory.EnumerateDirectories(dataDirectory, Prefix + "*", new EnumerationOptions { IgnoreInaccessible = true })
+            .Where(folder => NumberOf(folder) > 0)
+        : [];
 
     /// <returns>0 for a folder with another kind of name.</returns>
     private static int NumberOf(string folder) =>

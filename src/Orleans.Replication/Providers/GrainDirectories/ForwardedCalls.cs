@@ -105,7 +105,9 @@ internal sealed class ForwardedCalls(
 
     private async Task WaitUntilAsync(TimeSpan end, CancellationToken cancellationToken)
     {
-        while (Now < end && !cancellationToken.IsCancellationRequested
+        // The steps are counted too, because the clock of a test may stand still.
+        var steps = (end - Now) / Resolution;
+        while (steps-- > 0 && Now < end && !cancellationToken.IsCancellationRequested
             && services.GetRequiredService<IClusterMembershipService>().CurrentSnapshot.Members.Values.Any(Stays))
         {
             await Task.Delay(Resolution, time, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);

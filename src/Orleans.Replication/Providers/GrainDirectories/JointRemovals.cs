@@ -13,6 +13,9 @@ namespace Orleans.Replication.Providers.GrainDirectories;
 internal sealed class JointRemovals(
     IGroupClient group, byte[] directory, Func<IGroupClient, Command, CancellationToken, Task<CommandResult>> propose)
 {
+    /// <summary>A grain with a longer key gets a command of its own.</summary>
+    public const int MaxKeyBytes = 16 << 10;
+
     private const int MaxEntries = 1024;
 
     // The lock guards the fields below it.

@@ -22,7 +22,7 @@ public sealed class SetAsideFolderTests : IDisposable
         Start();
 
         Assert.Equal(["notes.txt", "set-aside-1"], Entries(_folder.Path));
-        Assert.Equal(["groups", "identity.key", "log", "removed"], Entries(_folder.Sub("set-aside-1")));
+        Assert.Equal(["groups", "identity.key", "left-cluster", "log"], Entries(_folder.Sub("set-aside-1")));
     }
 
     [Fact]
@@ -42,7 +42,7 @@ public sealed class SetAsideFolderTests : IDisposable
     [Theory]
     [InlineData("")]
     [InlineData("groups")]
-    [InlineData("groups log identity.key removed")]
+    [InlineData("groups log identity.key left-cluster")]
     public void An_interrupted_move_continues_even_without_the_option(string moved)
     {
         CreateRemovedSilo("first");
@@ -53,7 +53,7 @@ public sealed class SetAsideFolderTests : IDisposable
         Start(isDisposable: false);
 
         Assert.Equal(["set-aside-1"], Entries(_folder.Path));
-        Assert.Equal(["groups", "identity.key", "log", "removed"], Entries(_folder.Sub("set-aside-1")));
+        Assert.Equal(["groups", "identity.key", "left-cluster", "log"], Entries(_folder.Sub("set-aside-1")));
     }
 
     [Theory]
@@ -98,11 +98,11 @@ public sealed class SetAsideFolderTests : IDisposable
             CreateGroup(former, "orders", Cluster);
         else
             File.WriteAllText(
-                Path.Combine(former, doubt == "a damaged mark" ? "removed" : "groups/default/members"), "x\ny default");
+                Path.Combine(former, doubt == "a damaged mark" ? "left-cluster" : "groups/default/members"), "x\ny default");
 
         Assert.NotNull(TryDelete(new(Cluster, LastIndex + 1)));
 
-        Assert.Equal(["groups", "identity.key", "log", "removed"], Entries(former));
+        Assert.Equal(["groups", "identity.key", "left-cluster", "log"], Entries(former));
     }
 
     public void Dispose() => _folder.Dispose();
