@@ -12,7 +12,7 @@ namespace Orleans.Replication.Benchmarks.Storage;
 internal sealed class OrdinaryGrainCalls(IReadOnlyList<(string Name, SiloCluster Silos)> builds, SiloCluster? redis, LoadSettings load)
 {
     private const int Lines = 3;
-    private const int MaxCallers = 16;
+    private const int MaxCallers = 64;
 
     /// <param name="isWanted">The part "new-grains" selects the new grains, and "reads" the writes and reads of active ones.</param>
     public IEnumerable<StorageComparison> Compare(Func<string, bool> isWanted)
