@@ -84,7 +84,11 @@ internal sealed class SimulatedPlatform(Simulation sim) : Platform
         // The product allows merges again after a full disk. So neither new files nor the end of a snapshot may start one.
         options.SetDisableAutoCompactions(1).SetLevel0FileNumCompactionTrigger(int.MaxValue);
         Native.Instance.rocksdb_options_set_bottommost_file_compaction_delay(options.Handle, int.MaxValue);
-        options.SetWriteBufferSize(NeverFullBytes).SetStatsDumpPeriodSec(0);
+
+        // The bloom filter is a part of the write buffer, and counts as unwritten state. It must not grow with the buffer.
+        var filterBytes = Native.Instance.rocksdb_options_get_memtable_prefix_bloom_size_ratio(options.Handle)
+            * Native.Instance.rocksdb_options_get_write_buffer_size(options.Handle);
+        options.SetWriteBufferSize(NeverFullBytes).SetMemtablePrefixBloomSizeRatio(filterBytes / NeverFullBytes).SetStatsDumpPeriodSec(0);
         Native.Instance.rocksdb_options_set_write_buffer_manager(options.Handle, WriteBuffers);
 
         // Closing the database of a killed process must lose what is only in memory.

@@ -3,18 +3,22 @@ using Orleans.Replication.Data;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Jobs;
 using Orleans.Replication.Providers.StateRules;
+using Orleans.Replication.Providers.StateRules.Triggers;
 using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Recipes;
+using Orleans.Replication.Serialization.Contracts;
 
 namespace Orleans.Replication.Simulator.Applications;
 
-/// <summary>One for each <see cref="IJobSource"/>, with the name of its class.</summary>
+/// <summary>One for each <see cref="IJobSource"/> that writes, with the name of its class.</summary>
+/// <remarks><see cref="TriggerJobs"/> only calls grains. The scenarios of <see cref="Triggers"/> check its alarm.</remarks>
 internal enum JobKind
 {
     IndexKeeper,
     IndexAudit,
     ExpiryKeeper,
     MemberRules,
+    TriggerNoteKeeper,
     ReplacementKeeper,
     CollectionSweeper,
     ReadLeaseSweeper,
@@ -38,8 +42,8 @@ internal static class StuckJobs
         });
         var subject = await BlockAsync(it, job, refusal);
         var sources = await it.Silos[0].CallAsync(services => Task.FromResult(services.GetServices<IJobSource>()));
-        sim.Require(
-            sources.Select(source => source.GetType().Name).ToHashSet().SetEquals(Enum.GetNames<JobKind>()), "A job has no scenario.");
+        var writers = sources.Where(source => source is not TriggerJobs).Select(source => source.GetType().Name);
+        sim.Require(writers.ToHashSet().SetEquals(Enum.GetNames<JobKind>()), "A job has no scenario.");
         await it.RequireAsync(it.FindAlarmAsync, subject);
         var (alarm, before) = (await it.FindAlarmAsync(), refusal.Count);
         sim.Require(alarm!.Contains("It is stuck in group 'default'", StringComparison.Ordinal), alarm);
@@ -72,6 +76,12 @@ internal static class StuckJobs
                     services => GroupOf(services).ProposeAsync(MemberRulesTable.Write("gone", []), default).AsTask());
                 refusal.Table = MemberRulesTable.TableName;
                 return "former member gone";
+            case JobKind.TriggerNoteKeeper:
+                await world.Deployment.RestartAsync(WithFarDeadline());
+                await world.Sim.Delay(Seconds(30));
+                refusal.Table = ContractTable.TableName;
+                await it.WriteAsync("a", isReplicated: true);
+                return "The note of the triggers";
             case JobKind.ReplacementKeeper:
                 await silo.CallAsync(StageAsync);
                 refusal.Table = "replacements";
@@ -113,6 +123,13 @@ internal static class StuckJobs
         {
             More = builder => builder.AddStateIndex(new StateIndex<Visit, string>(
                     VisitorGrain.ReplicatedTags.Name, VisitorGrain.Type, VisitorGrain.Replicated, _ => key))
+                .Services.AddReplicatedTable(ReplicationGroups.Default, (_, _) => refusal),
+        };
+
+        Settings WithFarDeadline() => world.Settings with
+        {
+            More = builder => builder.AddStateTrigger(new StateTrigger<Visit, IVisitor>(
+                    "far", VisitorGrain.Type, VisitorGrain.Replicated, due: _ => DateTimeOffset.MaxValue, call: grain => grain.Read(true)))
                 .Services.AddReplicatedTable(ReplicationGroups.Default, (_, _) => refusal),
         };
     }
