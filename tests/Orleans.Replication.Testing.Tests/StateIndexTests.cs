@@ -77,7 +77,7 @@ public sealed class StateIndexTests
     }
 
     [Theory]
-    [InlineData("MemberGrain", "stored", "does not have. The class UserGrain has the type 'user'")]
+    [InlineData("MemberGrain", "stored", "does not have. For example, a class UserGrain has the type 'user'")]
     [InlineData("member", "Stored", "Its states are: items, shared, stored.")]
     [InlineData("member", "items", "Collections, journals and transactional states are not supported")]
     [InlineData("member", "stored", "Use that type in the index")]

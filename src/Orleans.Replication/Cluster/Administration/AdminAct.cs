@@ -52,13 +52,9 @@ internal sealed record AdminAct(OperatorRole Role, string Action, string Object)
         { DeleteAll: { } all } => Change(
             all.Deletes ? "delete-all" : "plan delete-all",
             Entries(all.HasName ? all.Name : null, "", all.GrainType, all.KeyPrefix, all.Provider)),
-        { Revert: { } revert } => Change(
-            revert.Deletes ? "revert by deleting" : "plan revert",
-            revert.Entries.Count == 0 ? "no entries" : $"{revert.Entries.Count} entries, from "
-                + $"{GrainOf(revert.Entries[0].Grain, "")} to {GrainOf(revert.Entries[^1].Grain, "")}"),
-        { RevertMembers: { Entries: [{ Entry: { } first }, ..] and [.., { Entry: { } last }] } members } => Change(
-            members.Writes ? "revert members" : "plan revert of members",
-            $"{members.Entries.Count} entries, from {GrainOf(first.Grain, "")} to {GrainOf(last.Grain, "")}"),
+        { Revert: { } revert } => Change(revert.Deletes ? "revert by deleting" : "plan revert", RangeOf([.. revert.Entries])),
+        { RevertMembers: { } members } => Change(
+            members.Writes ? "revert members" : "plan revert of members", RangeOf([.. members.Entries.Select(one => one.Entry)])),
         _ => Unknown,
     };
 
@@ -84,6 +80,10 @@ internal sealed record AdminAct(OperatorRole Role, string Action, string Object)
 
     private static string GrainOf(ExactGrain? exact, string text) =>
         exact is null ? text : $"{exact.Type.ToStringUtf8()}/{exact.Key.ToStringUtf8()}";
+
+    private static string RangeOf(RevertedEntry?[] entries) => entries.Length == 0
+        ? "no entries"
+        : $"{entries.Length} entries, from {GrainOf(entries[0]?.Grain, "")} to {GrainOf(entries[^1]?.Grain, "")}";
 
     private static string Entries(string? name, string grain, string type, string prefix, string provider) =>
         (name is null ? "all entries" : $"'{name}'") + Part(" of ", grain) + Part(" of type ", type)
