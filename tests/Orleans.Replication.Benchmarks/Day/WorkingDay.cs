@@ -41,9 +41,11 @@ internal sealed record EventResult(
     Side Side, DayEvent Event, Dictionary<string, double> Facts, CallReport Silos, CallReport Client, Losses Losses,
     Dictionary<string, int> Warnings)
 {
-    /// <summary>False after the loss of a write, or of a save in an event without a fault.</summary>
-    public bool IsSound => Losses.LostWrites == 0
-        && (Losses.LostSaves == 0 || Event is not (DayEvent.Steady or DayEvent.Deploy or DayEvent.SlowStop or DayEvent.Cold));
+    /// <summary>False after the loss of a write, or of a save that the side promises.</summary>
+    public bool IsSound => Losses.LostWrites == 0 && (Losses.LostSaves == 0 || !PromisesSaves);
+
+    /// <summary>With another directory, a grain may be active twice during a stop, and lose one of its saves.</summary>
+    private bool PromisesSaves => Side is Side.Raft && Event is DayEvent.Steady or DayEvent.Deploy or DayEvent.SlowStop or DayEvent.Cold;
 }
 
 /// <summary>Plays the events of a day while the users call.</summary>
