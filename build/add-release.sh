@@ -38,7 +38,8 @@ trap 'rm -rf "$work"' EXIT
 cp -R tests/Orleans.Replication.Releases.Writer/{Writer.csproj,*.cs,Application} "$work"
 orleans="$(sed -n 's|.*"Microsoft.Orleans.Server" Version="\([^"]*\)".*|\1|p' "$release/source/Directory.Packages.props")"
 dotnet build "$work/Writer.csproj" --configuration Release --verbosity quiet --output "$work/out" -p:DataFormat="$format" \
-  -p:ReleaseVersion="0.0.0-r$commit" -p:OrleansVersion="$orleans" -p:RestoreAdditionalProjectSources="$release/feed"
+  -p:ReleaseVersion="0.0.0-r$commit" -p:ReleaseNumber="$version" -p:OrleansVersion="$orleans" \
+  -p:RestoreAdditionalProjectSources="$release/feed"
 tool="$(ls "$release"/source/src/Orleans.Replication.Cli/bin/Release/*/orleans-replication.dll)"
 dotnet "$work/out/Orleans.Replication.Releases.Tests.dll" "$format" "$tool" "$work/data.tar.gz"
 archive="tests/Orleans.Replication.Releases.Tests/Stored/$commit.tar.gz"

@@ -12,6 +12,7 @@
 // From format 6, offers/ is a single silo, with recovery points, more kinds of index keys, and stored defaults. See Offers.
 // From format 7, concerts/ is a killed silo, with a batched state, the Raft directory, and binary states. See Concerts.
 // From format 8, lamps/ is a single silo with the state contracts of two builds, and their checked-in file. See Lamps.
+// From release 0.8.0, parcels/ has waiting triggers, a unique index, a marked member, and files that were set aside. See Parcels.
 using System.Diagnostics;
 using System.Formats.Tar;
 using System.Globalization;
@@ -111,8 +112,10 @@ try
 #endif
 
 #if !FORMAT_1 && !FORMAT_2 && !FORMAT_3 && !FORMAT_4 && !FORMAT_5 && !FORMAT_6 && !FORMAT_7
-    // Each host of a process takes the next second as its generation. A silo in a later process would then look older.
     await LampsWriter.WriteAsync(content, ports);
+#endif
+#if !BEFORE_0_8
+    await new ParcelsWriter(content, ports).WriteAsync();
 #endif
 
     Pack();
@@ -136,6 +139,11 @@ async Task BackUpAsync(Silos silos, string folder)
 
 static async Task RunAsync(int expectedExitCode, params string[] arguments)
 {
+    // Each host of a process takes a later second as its generation. A silo in a new process must not look older.
+    var lastGeneration = new DateTime(2022, 1, 1).AddSeconds(SiloAddress.AllocateNewGeneration());
+    while (arguments[0] == typeof(Silos).Assembly.Location && DateTime.UtcNow <= lastGeneration)
+        await Task.Delay(100);
+
     var start = new ProcessStartInfo("dotnet", arguments) { Environment = { ["ORLEANS_REPLICATION_TOKEN"] = Silos.AdminToken } };
     using var process = Process.Start(start)!;
     await process.WaitForExitAsync();
