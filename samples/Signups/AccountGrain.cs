@@ -47,6 +47,8 @@ public sealed class AccountGrain([PersistentState("account")] IPersistentState<A
     {
         foreach (var mail in account.State.Outbox)
             await server.SendAsync(mail);
+        if (!account.RecordExists)
+            return;
         await SaveAsync(account.State with { Outbox = [] });
     }
 

@@ -241,7 +241,8 @@ internal abstract class KeyCodec(string name)
         ? Enum.ToObject(type, As(Enum.GetUnderlyingType(type), number))
         : Convert.ChangeType(number, type, Invariant);
 
-    private static DateTime UtcOf(DateTime time) => time.Kind == DateTimeKind.Local ? time.ToUniversalTime() : time;
+    /// <summary>Converts a local time. A time without a kind counts as UTC, so the key does not depend on the silo's zone.</summary>
+    public static DateTime UtcOf(DateTime time) => time.Kind == DateTimeKind.Local ? time.ToUniversalTime() : time;
 
     private static ulong BitsOf(double key)
     {

@@ -17,8 +17,8 @@ public abstract class StateTrigger
     public string Name { get; }
 
     /// <summary>
-    /// The most calls that one silo makes at once, from 1 to 1,000. A call counts only for its first second, so grains that
-    /// hang do not stop the others. Default: 32.
+    /// The most calls that one silo makes at once, from 1 to 1,000. A call counts until it returns or times out, so grains that
+    /// hang delay the other states of this trigger. Repeated calls get at most half of this number. Default: 32.
     /// </summary>
     public int MaxCalls
     {
@@ -47,9 +47,10 @@ public abstract class StateTrigger
 /// outbox, or keeps a deadline. Declare the trigger with <c>AddStateTrigger</c> on each silo.
 /// </summary>
 /// <remarks>
-/// A call can be repeated, and it can come after the condition has ended. So the method checks its state, and always writes
-/// it. The condition runs on the leader, like the selector of a <see cref="StateIndex{TState, TKey}"/>: it must be quick,
-/// and must depend on the state alone. If it throws, the write is refused.
+/// A call can be repeated, and it can come after the condition has ended. So the method checks its state, and writes
+/// it. A call is skipped if its state has been deleted when the grain's turn comes. A reentrant grain must check that itself,
+/// with <c>RecordExists</c>. The condition runs on the leader, like the selector of a <see cref="StateIndex{TState, TKey}"/>:
+/// it must be quick, and must depend on the state alone. If it throws, the write is refused.
 /// </remarks>
 /// <typeparam name="TState">The type of the state, as the grain declares it.</typeparam>
 /// <typeparam name="TGrain">The grain interface that has the method.</typeparam>
@@ -67,6 +68,16 @@ public sealed class StateTrigger<TState, TGrain> : StateTrigger
     public StateTrigger(string name, string grainType, string stateName, Func<TState, bool> when, Func<TGrain, Task> call)
         : this(name, grainType, stateName, due: state => when(state) ? AtOnce : null, call) =>
         ArgumentNullException.ThrowIfNull(when);
+
+    /// <summary>Describes a call that is due from a time on. As in an index key, a time without a kind counts as UTC.</summary>
+    /// <param name="name">The name of the trigger: up to 64 ASCII letters, digits, '-', '_' and '.'.</param>
+    /// <param name="grainType">The grain type, as in a grain id: <c>user</c> for the class <c>UserGrain</c>.</param>
+    /// <param name="stateName">The name of a state in Raft grain storage, or of a replicated state.</param>
+    /// <param name="due">Returns a time that the state has stored; null for no call. It must not read a clock.</param>
+    /// <param name="call">Calls the grain.</param>
+    public StateTrigger(string name, string grainType, string stateName, Func<TState, DateTime?> due, Func<TGrain, Task> call)
+        : this(name, grainType, stateName, due: state => WithOffset(due(state)), call) =>
+        ArgumentNullException.ThrowIfNull(due);
 
     /// <summary>Describes a call that is due from a time on.</summary>
     /// <param name="name">The name of the trigger: up to 64 ASCII letters, digits, '-', '_' and '.'.</param>
@@ -98,4 +109,8 @@ public sealed class StateTrigger<TState, TGrain> : StateTrigger
     internal override Type GrainInterface => typeof(TGrain);
 
     internal override Task CallAsync(IGrainFactory grains, GrainId grain) => _call(grains.GetGrain<TGrain>(grain));
+
+    /// <remarks>The implicit conversion would take a time without a kind for a local time of the leader.</remarks>
+    private static DateTimeOffset? WithOffset(DateTime? time) =>
+        time is { } value ? new DateTimeOffset(KeyCodec.UtcOf(value).Ticks, TimeSpan.Zero) : null;
 }

@@ -92,7 +92,7 @@ internal sealed class ClusterSurvey(
             [
                 .. declared.Expiries.Select(
                     one => new ExpiryView(
-                        one.GrainType, one.StateName, new TimeSpan(one.PeriodTicks).TotalSeconds, one.Deleted, one.Problem)),
+                        one.GrainType, one.StateName, new TimeSpan(one.PeriodTicks).TotalSeconds, one.Deleted, one.Kept, one.Problem)),
             ],
             Moves = [.. ReadMoves(main)],
             Usage = usage.Read(canMeasure: status.Leader is not null),

@@ -59,7 +59,7 @@ internal sealed record IndexView(string Name, string GrainType, string State, st
 internal sealed record TriggerView(
     string Name, string GrainType, string State, long? Due, bool IsCapped, DateTimeOffset? DueSince, string Problem);
 
-internal sealed record ExpiryView(string GrainType, string State, double PeriodSeconds, long Deleted, string Problem);
+internal sealed record ExpiryView(string GrainType, string State, double PeriodSeconds, long Deleted, long Kept, string Problem);
 
 /// <summary>The average seconds of each stage of a write, for a group or a shard set.</summary>
 internal sealed record WriteView(string Name, IReadOnlyList<double> Seconds);

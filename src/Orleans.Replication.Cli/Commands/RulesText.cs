@@ -50,6 +50,7 @@ internal static class RulesText
                 AppliesInSeconds = new TimeSpan(rule.ShorterInTicks).TotalSeconds
             },
         rule.Deleted,
+        rule.Kept,
         Problem = rule.Problem.Length > 0 ? rule.Problem : null,
     };
 
@@ -60,7 +61,8 @@ internal static class RulesText
 
     public static string Describe(ExpiryStatus rule) => DataFiles.Printable(
         $"State '{rule.StateName}' of '{rule.GrainType}' expires {Of(rule.PeriodTicks)} after its last write; "
-        + FormattableString.Invariant($"{rule.Deleted:N0} deleted. ")
+        + FormattableString.Invariant($"{rule.Deleted:N0} deleted")
+        + (rule.Kept == 0 ? ". " : FormattableString.Invariant($"; {rule.Kept:N0} kept for a trigger. "))
         + (rule.ShorterTicks == 0
             ? ""
             : $"The period of {Of(rule.ShorterTicks)} applies in {Of(rule.ShorterInTicks)}, or after 'expiry confirm'. ")

@@ -126,6 +126,7 @@ const sections = {
     heading("States that expire"),
     table(["Grain type", "State", "After the last write", "Deleted"], 2, view.expiries.map(rule => [
       rule.grainType, rule.state, duration(rule.periodSeconds), count(rule.deleted)])),
+    view.expiries.map(rule => rule.kept > 0 && quiet(`${rule.grainType}, ${rule.state}: ${count(rule.kept)} kept for a trigger.`)),
     view.expiries.map(rule => rule.problem && quiet(`${rule.grainType}, ${rule.state}: ${rule.problem}`))],
 
   writes: view => view.self && [

@@ -15,7 +15,7 @@ namespace Orleans.Replication.Providers.StateRules;
 /// </summary>
 internal sealed class RuleSurvey(
     IReplicationHost host, DeclaredRules own, SiloRules silos, StatePlaces places, DataRoutes routes, VersionTimes versions,
-    [SiloClock] TimeProvider time)
+    TriggerHolds holds, [SiloClock] TimeProvider time)
 {
     /// <summary><c>status</c> and the dashboard must answer without a majority too.</summary>
     private static readonly TimeSpan MaxWait = TimeSpan.FromSeconds(3);
@@ -96,8 +96,9 @@ internal sealed class RuleSurvey(
             ShorterTicks = decided?.Shorter.Ticks ?? 0,
             ShorterInTicks = decided is { Shorter.Ticks: > 0 } ? Math.Max(0, decided.ShorterIn.Ticks) : 0,
             Deleted = clocks.Sum(clock => clock?.Deleted ?? 0),
+            Kept = clocks.Sum(clock => clock?.Kept ?? 0),
             Problem = (rule is null ? "This silo does not declare it." : silos.FindObstacle(main, rule))
-                ?? places.FindObstacle(source) ?? failure ?? "",
+                ?? places.FindObstacle(source) ?? failure ?? holds.Find(main, source).Gap ?? "",
         };
     }
 

@@ -18,6 +18,18 @@ internal enum Misbehaviour
     Hangs,
     ChangesNothing,
     StaysDue,
+
+    /// <summary>Sets the time of the message to the present.</summary>
+    StaysDueWithNewTime,
+
+    /// <summary>Like <see cref="StaysDueWithNewTime"/>, and then throws.</summary>
+    ThrowsWithNewTime,
+
+    /// <summary>Sends the message after 8 s.</summary>
+    IsSlow,
+
+    /// <summary>Throws after 20 s.</summary>
+    ThrowsLate,
 }
 
 /// <summary>The receiver of all messages. It is outside the cluster, and never forgets one.</summary>
@@ -28,6 +40,11 @@ internal sealed class Mailbox
     public Dictionary<int, Misbehaviour> Refused { get; } = [];
 
     public int Calls { get; set; }
+
+    /// <summary>The calls that misbehave at this moment.</summary>
+    public int Running { get; set; }
+
+    public int MostRunning { get; set; }
 }
 
 [GenerateSerializer, Alias("Letter")]
@@ -76,6 +93,11 @@ internal interface ISender : IGrainWithStringKey
     [ResponseTimeout("01:00:00")]
     Task Send(bool isTimed);
 
+    /// <summary>Commits a letter, and clears the state a second later. The call of the trigger waits behind this one.</summary>
+    Task PostAndClear(Letter letter);
+
+    Task<bool> IsStored();
+
     Task Claim(string? address, int turn);
 
     /// <summary>Changes the address several times in one batch. Returns the name of each error.</summary>
@@ -100,13 +122,25 @@ internal abstract class SenderBase(Mailbox mailbox) : Grain, ISender
         var letters = fitting.Take(isTimed ? 1 : 3).ToList();
         if (letters.Find(letter => mailbox.Refused.ContainsKey(letter.Id)) is { } refused)
         {
-            await MisbehaveAsync(refused);
+            mailbox.MostRunning = Math.Max(mailbox.MostRunning, ++mailbox.Running);
+            var misbehaving = await Task.WhenAny(MisbehaveAsync(refused));
+            mailbox.Running--;
+            await misbehaving;
             return;
         }
 
         mailbox.Received.UnionWith(letters.Select(letter => letter.Id));
         await ChangeAsync(state => state with { Outbox = [.. state.Outbox.Except(letters)] });
     }
+
+    public async Task PostAndClear(Letter letter)
+    {
+        await Post(letter);
+        await Task.Delay(Seconds(1));
+        await ClearAsync();
+    }
+
+    public abstract Task<bool> IsStored();
 
     public Task Claim(string? address, int turn) =>
         ChangeAsync(state => state.Turn > turn ? state : state with { Address = address, Turn = turn });
@@ -121,9 +155,12 @@ internal abstract class SenderBase(Mailbox mailbox) : Grain, ISender
 
     protected abstract Task ChangeAsync(Func<Sender, Sender> change);
 
+    protected abstract Task ClearAsync();
+
     private async Task MisbehaveAsync(Letter letter)
     {
-        switch (mailbox.Refused[letter.Id])
+        var kind = mailbox.Refused[letter.Id];
+        switch (kind)
         {
             case Misbehaviour.Throws:
                 throw new InvalidOperationException("A secret.");
@@ -134,6 +171,19 @@ internal abstract class SenderBase(Mailbox mailbox) : Grain, ISender
             case Misbehaviour.StaysDue:
                 await ChangeAsync(state => state with { Attempts = state.Attempts + 1 });
                 break;
+            case Misbehaviour.StaysDueWithNewTime or Misbehaviour.ThrowsWithNewTime:
+                await ChangeAsync(state => state with { Outbox = [letter with { NotBefore = DateTimeOffset.UtcNow }] });
+                if (kind == Misbehaviour.ThrowsWithNewTime)
+                    throw new InvalidOperationException("A secret.");
+                break;
+            case Misbehaviour.IsSlow:
+                await Task.Delay(Seconds(8));
+                mailbox.Received.Add(letter.Id);
+                await ChangeAsync(state => state with { Outbox = [.. state.Outbox.Except([letter])] });
+                break;
+            case Misbehaviour.ThrowsLate:
+                await Task.Delay(Seconds(20));
+                throw new IOException("A secret.");
         }
     }
 }
@@ -146,6 +196,14 @@ internal sealed class StoredSender([PersistentState(Senders.State)] IPersistentS
         await stored.ReadStateAsync();
         return stored.State;
     }
+
+    public override async Task<bool> IsStored()
+    {
+        await stored.ReadStateAsync();
+        return stored.RecordExists;
+    }
+
+    protected override Task ClearAsync() => stored.ClearStateAsync();
 
     protected override async Task ChangeAsync(Func<Sender, Sender> change)
     {
@@ -165,6 +223,10 @@ internal sealed class ReplicatedSender([ReplicatedState(Senders.State)] IReplica
         var moving = await Task.WhenAny(replicated.ApplyAsync(state => state.MoveTo(address)).AsTask());
         return moving.Exception?.InnerException?.GetType().Name ?? "ok";
     }));
+
+    public override async Task<bool> IsStored() => (await replicated.ReadVersionedAsync()).Version != 0;
+
+    protected override Task ClearAsync() => replicated.ClearAsync().AsTask();
 
     protected override async Task ChangeAsync(Func<Sender, Sender> change)
     {

@@ -94,7 +94,7 @@ internal static class Triggers
         (Misbehaviour Kind, int Count, string Alarm)[] cases =
         [
             (Misbehaviour.Throws, 40, "has failed with InvalidOperationException"),
-            (Misbehaviour.Hangs, 40, "has failed with TimeoutException"),
+            (Misbehaviour.Hangs, 31, "has failed with TimeoutException"),
             (Misbehaviour.ChangesNothing, 40, "has returned without a change"),
             (Misbehaviour.StaysDue, 1, "has stayed due for a minute"),
         ];

@@ -9,7 +9,8 @@ namespace Orleans.Replication.Providers.StateRules.Expiry;
 /// States need no time stamp, and no date is involved.
 /// </summary>
 /// <remarks>
-/// The record is <c>format | period | shorter | shorter since | running | gate | swept | deleted | marks</c>.
+/// The record is <c>format | period | shorter | shorter since | running | gate | swept | deleted | marks</c>. A first
+/// mark with a negative version is the negated <see cref="Kept"/>. A reader that takes it for a mark finds no state below it.
 /// </remarks>
 /// <param name="Period">
 /// The period that applies. The record in the group <c>default</c> decides it for all groups.
@@ -38,7 +39,10 @@ internal sealed record ExpiryClock(TimeSpan Period)
     /// <summary>The number of deleted states. It lacks those of a leader that was lost during its sweep.</summary>
     public long Deleted { get; init; }
 
-    /// <summary>Earlier running times with the versions of this record at those times, the oldest first.</summary>
+    /// <summary>The number of expired states that the last sweep has kept, because they wait for a trigger.</summary>
+    public long Kept { get; init; }
+
+    /// <summary>Running times of the last two periods with the versions of this record at those times, the oldest first.</summary>
     public ImmutableArray<(TimeSpan Running, long Version)> Marks { get; init; } = [];
 
     /// <summary>The version of the record; 0 if it is not stored.</summary>
@@ -63,7 +67,9 @@ internal sealed record ExpiryClock(TimeSpan Period)
         var marks = ImmutableArray.CreateBuilder<(TimeSpan, long)>();
         while (!reader.IsEnd)
             marks.Add((new(reader.Int64()), reader.Int64()));
-        return clock with { Marks = marks.ToImmutable() };
+        return marks is [(_, < 0 and var kept), ..]
+            ? clock with { Kept = -kept, Marks = marks.ToImmutable().RemoveAt(0) }
+            : clock with { Marks = marks.ToImmutable() };
     }
 
     public byte[] Encode()
@@ -71,6 +77,8 @@ internal sealed record ExpiryClock(TimeSpan Period)
         var writer =
             FieldWriter.Record().Int64(Period.Ticks).Int64(Shorter.Ticks).Int64(ShorterSince.Ticks).Int64(Running.Ticks)
             .Int64(Gate).Int64(Swept).Int64(Deleted);
+        if (Kept > 0)
+            writer.Int64(0).Int64(-Kept);
         foreach (var (running, version) in Marks)
             writer.Int64(running.Ticks).Int64(version);
         return writer.ToArray();
@@ -87,8 +95,8 @@ internal sealed record ExpiryClock(TimeSpan Period)
     public ExpiryClock After(TimeSpan waited, long gate)
     {
         if (gate != Gate)
-            return this with { Running = Running + waited, Gate = gate, Swept = 0, Marks = [] };
-        var oldest = ExpiredBelow(Period);
+            return this with { Running = Running + waited, Gate = gate, Swept = 0, Kept = 0, Marks = [] };
+        var oldest = ExpiredBelow(2 * Period);
         var marks = Marks.RemoveAll(mark => mark.Version < oldest);
         var isDue = marks is not [.., var last] || Running - last.Running >= Period / MarksPerPeriod;
         return this with { Running = Running + waited, Marks = isDue ? marks.Add((Running, Version)) : marks };

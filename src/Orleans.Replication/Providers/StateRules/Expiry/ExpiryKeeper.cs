@@ -1,4 +1,3 @@
-using System.Runtime.CompilerServices;
 using Microsoft.Extensions.Logging;
 using Orleans.Replication.Data;
 using Orleans.Replication.Groups;
@@ -15,8 +14,8 @@ namespace Orleans.Replication.Providers.StateRules.Expiry;
 /// </summary>
 /// <param name="time">The application's clock, not the <see cref="SiloTime"/>, so that a test can advance it.</param>
 internal sealed partial class ExpiryKeeper(
-    DeclaredRules own, SiloRules silos, StatePlaces places, DataRoutes routes, ExpirySweep sweep, TimeProvider time,
-    ILoggerFactory loggers) : IJobSource
+    DeclaredRules own, SiloRules silos, StatePlaces places, DataRoutes routes, ExpirySweep sweep, TriggerHolds holds,
+    TimeProvider time, ILoggerFactory loggers) : IJobSource
 {
     private static readonly TimeSpan MinTick = TimeSpan.FromMilliseconds(50);
     private static readonly TimeSpan MaxTick = TimeSpan.FromMinutes(1);
@@ -58,11 +57,12 @@ internal sealed partial class ExpiryKeeper(
 
     private async Task RunAsync(JobRun run, StateSource source)
     {
-        var (id, leftOver) = (DeclaredExpiry.IdOf(source), new StrongBox<string?>());
+        var id = DeclaredExpiry.IdOf(source);
+        var last = new LastSweep();
         var rule = Array.Find(own.Expiries, rule => rule.Id == id);
         while (rule is not null && Belongs(rule, run.Group))
         {
-            if (await TickAsync(run, rule, leftOver).ConfigureAwait(false) is not { } next)
+            if (await TickAsync(run, rule, last).ConfigureAwait(false) is not { } next)
                 return;
             await run.Client.ProposeAsync(ExpiryTable.Replace(source, next), run.Ended).ConfigureAwait(false);
         }
@@ -76,9 +76,8 @@ internal sealed partial class ExpiryKeeper(
     /// Reads the clock, deletes what has expired, and waits. The time counts from the read, and the next record expects
     /// its version. So no time is counted twice, also not by two leaders.
     /// </summary>
-    /// <param name="leftOver">The problem of the last sweep. Its alarm lasts until the next one.</param>
     /// <returns>The next record; null if the rule cannot start yet.</returns>
-    private async Task<ExpiryClock?> TickAsync(JobRun run, DeclaredExpiry rule, StrongBox<string?> leftOver)
+    private async Task<ExpiryClock?> TickAsync(JobRun run, DeclaredExpiry rule, LastSweep last)
     {
         var (group, cancellationToken) = (run.Group, run.Ended);
         var (source, decides) = (rule.State.Source, group.Name == ReplicationGroups.Default);
@@ -99,15 +98,9 @@ internal sealed partial class ExpiryKeeper(
         if (decides && period > clock.Period)
             return clock.With(period);
         obstacle ??= places.FindObstacle(source);
-        if (obstacle is null && clock.ExpiredBelow(period) is var version && version > clock.Swept && HasStates(rule, group)
-            && !run.IsBackingOff)
-        {
-            var result = await sweep.RunAsync(run, rule.State, version, clock.Gate, MayDelete).ConfigureAwait(false);
-            clock = clock with { Swept = result.IsComplete ? version : clock.Swept, Deleted = clock.Deleted + result.Deleted };
-            leftOver.Value = result.Problem;
-        }
-
-        run.Report(obstacle ?? leftOver.Value);
+        if (obstacle is null && HasStates(rule, group) && !run.IsBackingOff)
+            clock = await SweepAsync(run, rule, clock, period, last, MayDelete).ConfigureAwait(false);
+        run.Report(obstacle ?? last.Problem ?? DescribeOverdue(clock, period));
         var tick = Math.Clamp(rule.Period.Ticks / (2 * ExpiryClock.MarksPerPeriod), MinTick.Ticks, MaxTick.Ticks);
         var end = time.GetElapsedTime(began) + new TimeSpan(tick);
         for (; tick > 0 && time.GetElapsedTime(began) < end && silos.LongestOf(rule) <= period; tick -= Glance.Ticks)
@@ -131,8 +124,55 @@ internal sealed partial class ExpiryKeeper(
         }
     }
 
+    /// <summary>Sweeps if further states have expired, unless the index of a trigger is incomplete.</summary>
+    /// <returns>The clock with the result.</returns>
+    private async Task<ExpiryClock> SweepAsync(
+        JobRun run, DeclaredExpiry rule, ExpiryClock clock, TimeSpan period, LastSweep last, Func<bool> mayDelete)
+    {
+        var below = clock.ExpiredBelow(period);
+        if (below <= clock.Swept || below == last.Below)
+            return clock;
+        var waiting = holds.Find(run.Group, rule.State.Source);
+        if (waiting.Gap is { } gap)
+        {
+            // The index of a new trigger is built within moments, and needs no operator.
+            last.PausedAt ??= time.GetTimestamp();
+            last.Problem = time.GetElapsedTime(last.PausedAt.Value) >= JobRun.Patience ? gap : last.Problem;
+            return clock;
+        }
+
+        var result = await sweep.RunAsync(run, rule.State, below, clock.Gate, waiting, MayDelete).ConfigureAwait(false);
+        last.PausedAt = null;
+        last.Problem = result.Problem;
+        clock = clock with { Deleted = clock.Deleted + result.Deleted };
+        if (!result.IsComplete)
+            return clock;
+        last.Below = below;
+        return clock with { Swept = result.Swept, Kept = result.Kept };
+
+        bool MayDelete() => mayDelete() && waiting.IsSameAs(holds.Find(run.Group, rule.State.Source));
+    }
+
+    private static string? DescribeOverdue(ExpiryClock clock, TimeSpan period) =>
+        clock.Kept > 0 && clock.ExpiredBelow(2 * period) > clock.Swept
+            ? "Expired states have waited for a trigger for a further period. They stay until their calls are done."
+            : null;
+
     [LoggerMessage(Level = LogLevel.Warning, Message =
         "The period of {State} was shortened to {Shorter}. That applies after {Period}, or after "
         + "'orleans-replication expiry confirm'.")]
     private partial void LogShortened(StateSource state, TimeSpan shorter, TimeSpan period);
+
+    /// <summary>What one leader remembers of the sweeps of a rule.</summary>
+    private sealed class LastSweep
+    {
+        /// <summary>The bound of the last complete sweep. A kept state causes no further sweep with the same bound.</summary>
+        public long Below { get; set; }
+
+        /// <summary>The timestamp since which a due sweep waits for the index of a trigger.</summary>
+        public long? PausedAt { get; set; }
+
+        /// <summary>Its alarm lasts until the next sweep.</summary>
+        public string? Problem { get; set; }
+    }
 }

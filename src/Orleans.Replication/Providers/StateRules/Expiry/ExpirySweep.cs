@@ -7,7 +7,7 @@ using Orleans.Replication.Raft.Model;
 
 namespace Orleans.Replication.Providers.StateRules.Expiry;
 
-/// <summary>Finds the states of a rule below a version, and deletes those that are still unchanged.</summary>
+/// <summary>Finds the states of a rule below a version, and deletes those that are still unchanged and wait for no trigger.</summary>
 internal sealed class ExpirySweep(
     StatePlaces places, DataRoutes routes, ExpiryMetrics metrics, [SiloClock] TimeProvider time, IServiceProvider services)
 {
@@ -15,10 +15,14 @@ internal sealed class ExpirySweep(
     private const int BatchStates = 256;
 
     /// <param name="gate">The version that the provider's gate must still have.</param>
+    /// <param name="waiting">The states that must stay.</param>
     /// <param name="mayDelete">Asked before each batch, and again before it is written.</param>
-    public async Task<SweepResult> RunAsync(JobRun run, DeclaredState state, long below, long gate, Func<bool> mayDelete)
+    public async Task<SweepResult> RunAsync(
+        JobRun run, DeclaredState state, long below, long gate, WaitingStates waiting, Func<bool> mayDelete)
     {
         var (source, deleted, wasStopped) = (state.Source, 0L, false);
+        var kept = 0L;
+        var swept = below;
         var scan = new RecordScan(source.Layout.Table, [RecordRange.Prefix(source.Prefix)])
         {
             ValuesAfter = RecordScan.NoValues,
@@ -29,8 +33,11 @@ internal sealed class ExpirySweep(
         {
             await foreach (var page in scan.RunByPagesAsync(run.Client, run.Ended).ConfigureAwait(false))
             {
-                var expired = page.Records.Where(one => one.Version < below && source.IsState(one.Key.Span));
-                foreach (var batch in expired.Chunk(BatchStates))
+                var expired = page.Records.Where(one => one.Version < below && source.IsState(one.Key.Span))
+                    .ToLookup(one => waiting.Contains(one.Key.Span));
+                kept += expired[true].Count();
+                swept = expired[true].Select(one => one.Version).Append(swept).Min();
+                foreach (var batch in expired[false].Chunk(BatchStates))
                 {
                     deleted += await DeleteAsync(run, source, batch, gate, MayDelete).ConfigureAwait(false);
                     if (wasStopped)
@@ -40,7 +47,8 @@ internal sealed class ExpirySweep(
                 await Task.Yield();
             }
 
-            return new(deleted, IsComplete: true, await PlaceRowsAsync(run, state).ConfigureAwait(false));
+            var problem = await PlaceRowsAsync(run, state).ConfigureAwait(false);
+            return new(deleted, IsComplete: true, problem) { Kept = kept, Swept = swept };
         }
         catch (Exception error) when (JobRun.MayPass(error))
         {
@@ -136,4 +144,11 @@ internal sealed class ExpirySweep(
 }
 
 /// <param name="Problem">What an operator must know: why the sweep has ended early, or what it has left.</param>
-internal readonly record struct SweepResult(long Deleted, bool IsComplete, string? Problem = null);
+internal readonly record struct SweepResult(long Deleted, bool IsComplete, string? Problem = null)
+{
+    /// <summary>For a complete sweep: the number of expired states that wait for a trigger.</summary>
+    public long Kept { get; init; }
+
+    /// <summary>For a complete sweep: all states below this version are deleted.</summary>
+    public long Swept { get; init; }
+}
