@@ -67,6 +67,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       topologySpreadConstraints: # A node that fails must not take two voters with it.
         - maxSkew: 1
+          minDomains: 3 # During a drain, the new pod waits for a third node. Nothing would move it back later.
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: DoNotSchedule
           nodeTaintsPolicy: Honor
@@ -113,7 +114,8 @@ spec:
             readOnlyRootFilesystem: true
             capabilities: { drop: [ALL] }
           resources:
-            requests: { cpu: 500m, memory: 512Mi, ephemeral-storage: 10Gi }
+            requests: { cpu: 500m, memory: 1Gi, ephemeral-storage: 10Gi }
+            limits: { memory: 1Gi } # As the request, so that the pod is evicted late. Add what your grains need to both.
           volumeMounts:
             - { name: data, mountPath: /data }
             - { name: backups, mountPath: /backups }

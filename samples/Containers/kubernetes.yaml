@@ -77,8 +77,10 @@ spec:
           labelSelector:
             matchLabels: { app: shop }
         - maxSkew: 1
+          minDomains: 3 # During a drain, the pod waits for a third node. For a trial on fewer nodes, remove this line.
           topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: ScheduleAnyway
+          whenUnsatisfiable: DoNotSchedule
+          nodeTaintsPolicy: Honor
           labelSelector:
             matchLabels: { app: shop }
       containers:
@@ -128,7 +130,8 @@ spec:
             readOnlyRootFilesystem: true
             capabilities: { drop: [ALL] }
           resources:
-            requests: { cpu: 500m, memory: 512Mi }
+            requests: { cpu: 500m, memory: 1Gi }
+            limits: { memory: 1Gi } # The silo sizes its buffers by this limit. Add what your grains need to both.
           volumeMounts:
             - { name: data, mountPath: /data }
             - { name: backups, mountPath: /backups } # backups

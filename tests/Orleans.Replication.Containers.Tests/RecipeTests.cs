@@ -145,6 +145,21 @@ public sealed partial class RecipeTests
         Assert.Equal(claim.Metadata.Name, volume.PersistentVolumeClaim.ClaimName);
     }
 
+    [Theory]
+    [InlineData("kubernetes.yaml")]
+    [InlineData("deployment.yaml")]
+    public void A_drain_puts_no_two_silos_on_one_node_and_each_has_its_memory(string file)
+    {
+        var objects = KubernetesYaml.LoadAllFromString(Read(file), strict: true);
+        var pod = objects.OfType<V1Deployment>().SingleOrDefault()?.Spec.Template ?? objects.OfType<V1StatefulSet>().Single().Spec.Template;
+        var spread = pod.Spec.TopologySpreadConstraints.Single(one => one.TopologyKey == "kubernetes.io/hostname");
+        var resources = pod.Spec.Containers.Single().Resources;
+
+        Assert.Equal((1, 3, "DoNotSchedule"), (spread.MaxSkew, spread.MinDomains, spread.WhenUnsatisfiable));
+        Assert.Equal(1L << 30, resources.Requests["memory"].ToInt64());
+        Assert.Equal(1L << 30, resources.Limits["memory"].ToInt64());
+    }
+
     [Fact]
     public void The_silos_know_the_zones_that_the_pods_spread_over() => Assert.Contains(
         Container.Env.Single(variable => variable.Name == "Orleans__Replication__Zone").ValueFrom.FieldRef.FieldPath,
