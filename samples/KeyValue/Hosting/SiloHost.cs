@@ -45,6 +45,7 @@ internal static class SiloHost
         app.MapStatus();
         app.MapHealthChecks("/health/live", Checks("live"));
         app.MapHealthChecks("/health/ready", Checks("ready"));
+        app.MapHealthChecks("/health/established", Checks("established"));
         app.MapHealthChecks("/health/progress", Checks("progress"));
         var guarded = app.MapGroup("").AddEndpointFilter<FailureFilter>();
         guarded.MapKeys();

@@ -94,6 +94,9 @@ internal sealed class DiskSpace
     /// <summary>True if less than twice the reserve is free. Then it is time to delete data that is not needed.</summary>
     public bool IsTight => FreeBytes < 2 * ReserveBytes;
 
+    /// <summary>True if less than a fifth of the disk is free. Kubernetes deletes the folders of pods below a tenth.</summary>
+    public bool IsNearEviction => FreeBytes < _size / 5;
+
     /// <summary>True if a write may use the reserve until the next merge. Space for a whole step of it stays free.</summary>
     public bool CanLend(long bytes) => FreeBytes - bytes > 3 * LastReserveBytes;
 

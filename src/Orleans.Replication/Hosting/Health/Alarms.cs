@@ -95,7 +95,7 @@ internal static class Alarms
         },
         new("ready", Warns, "A disk is nearly full", "repair/alarms.md#the-disk-is-nearly-full")
         {
-            When = "less than `MinFreeDiskBytes` is free, or no snapshot can be taken",
+            When = "less than `MinFreeDiskBytes` is free; with `DisposableDataDirectory`, less than 20 %; or no snapshot can be taken",
             Remedy = "Delete data, lower the retention of events, or enlarge the volume. A restart alone frees no space.",
             Rules = [new("DiskNearlyFull", Critical, "1m", "orleans_replication_raft_disk_alarm > 0",
                 "A disk of {{ $labels.group }}{{ $labels.set }} is nearly full, or {{ $labels.instance }} cannot take a snapshot.")],

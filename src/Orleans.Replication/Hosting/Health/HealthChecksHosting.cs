@@ -2,6 +2,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Orleans.Replication.Hosting.Health;
+using Orleans.Replication.Model;
 
 namespace Orleans.Hosting;
 
@@ -10,8 +11,10 @@ public static partial class RaftReplicationExtensions
     /// <summary>
     /// Adds health checks. They also work in silos and clients without replicas.
     /// Each is named <c>raft-replication-NAME</c>. Those with the tag <c>live</c> fail only when a restart or a repair can help.
-    /// Those with the tag <c>ready</c> fail while the silo should get no calls, or a rollout must wait. The others are for
-    /// alerts, and have their name as the tag. <c>docs/reference/metrics.md</c> lists all of them, with their remedies.
+    /// Those with the tag <c>ready</c> fail while the silo should get no calls, or a rollout must wait. The tag
+    /// <c>established</c> means "has been ready, and is live". Use it on a platform such as ECS, which replaces a silo that fails
+    /// its only probe. The others are for alerts, and have their name as the tag.
+    /// <c>docs/reference/metrics.md</c> lists all of them, with their remedies.
     /// A probe is answered within half a second. If other silos are slower, a check that asks them reports its previous result.
     /// </summary>
     /// <remarks>
@@ -29,6 +32,24 @@ public static partial class RaftReplicationExtensions
             builder.Add(alarm.ToRegistration(failureStatus));
         }
 
-        return builder;
+        // It only combines other checks, so it is not an alarm of its own.
+        const string Established = EstablishedCheck.Name;
+        builder.Services.TryAddKeyedSingleton(Established, (services, _) => CreateEstablishedRunner(services));
+        return builder.Add(new(
+            $"raft-replication-{Established}", services => services.GetRequiredKeyedService<CheckRunner>(Established), failureStatus,
+            [Established]));
+    }
+
+    private static CheckRunner CreateEstablishedRunner(IServiceProvider services)
+    {
+        var check = new EstablishedCheck(RunnersOf("ready"), RunnersOf("live"));
+        return new(() => check, SiloTime.Of(services));
+
+        CheckRunner[] RunnersOf(string tag) =>
+        [
+            .. from alarm in Alarms.Checked
+               where alarm.Tags.Contains(tag)
+               select services.GetRequiredKeyedService<CheckRunner>(alarm.Name),
+        ];
     }
 }
