@@ -50,7 +50,8 @@ internal sealed class ImportCommand : WritingCommand
 
         void List(CountedEntries entry) =>
             Note(arguments, $"Changed since the export, in line {entry.FirstLine}: {entry.First}");
-        var check = new ImportRun(client, Input, request, fromLine) { Changed = arguments.GetValue(_check) ? List : null };
+        using var keys = CreatePlannedKeys(arguments);
+        var check = new ImportRun(client, Input, request, fromLine) { Changed = arguments.GetValue(_check) ? List : null, Keys = keys };
         long TimeOf(FileSummary file) => arguments.GetValue(_keepTime) ? 0 : file.Time.UtcTicks;
         await CheckAsync(async () =>
         {
@@ -73,6 +74,7 @@ internal sealed class ImportCommand : WritingCommand
             }
         }).ConfigureAwait(false);
         NoteFindings(arguments, check, Input.Summary.HasExport);
+        RefuseDuplicates(keys, arguments);
         if (arguments.GetValue(_check))
         {
             var refused = request.IfUnchanged ? check.Existing.Count : 0;

@@ -139,7 +139,8 @@ internal sealed class StatePutCommand : WritingCommand
         AdminClient client, ParseResult arguments, Report report, CancellationToken cancellationToken)
     {
         var request = RequestOf(arguments);
-        var check = new ImportRun(client, Input, request, fromLine: 1);
+        using var keys = CreatePlannedKeys(arguments);
+        var check = new ImportRun(client, Input, request, fromLine: 1) { Keys = keys };
         await CheckAsync(async () =>
         {
             await Input.ReadAsync(fromLine: 1, cancellationToken).CountAsync(cancellationToken).ConfigureAwait(false);
@@ -151,6 +152,7 @@ internal sealed class StatePutCommand : WritingCommand
             await check.RunAsync(_ => { }, cancellationToken).ConfigureAwait(false);
         }).ConfigureAwait(false);
         NoteFindings(arguments, check, hasOwnIds: Input.Summary.LastETag > 0);
+        RefuseDuplicates(keys, arguments);
 
         var write = new ImportRun(client, Input, new(request) { Writes = true }, fromLine: 1);
         try

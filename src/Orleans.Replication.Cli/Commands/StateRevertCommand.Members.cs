@@ -54,8 +54,10 @@ internal sealed partial class StateRevertCommand
         var (client, selection, plan, _, arguments, report) = revert;
         var isDry = arguments.GetValue(_dryRun);
         var run = new MemberRevertRun(client, selection, plan, members, report) { MaxCharacters = arguments.GetValue(_values) ? 4000 : 60 };
-        await CheckAsync(() => run.PlanAsync(listsAll: isDry, cancellationToken)).ConfigureAwait(false);
+        using var keys = CreatePlannedKeys(arguments);
+        await CheckAsync(() => run.PlanAsync(listsAll: isDry, keys, cancellationToken)).ConfigureAwait(false);
         NotePlan(revert, DescribeMembers(revert, run));
+        RefuseDuplicates(keys, arguments);
         if (isDry || plan[RevertStep.PutBack] == 0)
             return FinishMembers(revert, run, hasWritten: false);
 

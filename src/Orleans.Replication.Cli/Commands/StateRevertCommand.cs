@@ -77,7 +77,7 @@ internal sealed partial class StateRevertCommand : DataCommand
         Option[] options =
         [
             _to, _bad, _types, .. _selection.WithinType, _grains, _members, _keepDeleted, _skip, _wholeGrains, _byValue, _dryRun,
-            _values, _unchecked, _yes, Scratch,
+            _values, _unchecked, AllowDuplicates, _yes, Scratch,
         ];
         foreach (var option in options)
             Options.Add(option);
@@ -128,16 +128,18 @@ internal sealed partial class StateRevertCommand : DataCommand
             Unchecked = arguments.GetValue(_unchecked),
         };
         var run = new RevertRun(plan, silo, import, NoteLeft) { WholeGrains = arguments.GetValue(_wholeGrains) };
+        using var keys = CreatePlannedKeys(arguments);
         using var values = new ShownValues(() => Task.FromResult(client), note => Note(arguments, note));
         await CheckAsync(async () =>
         {
             await run.PlanAsync(selection, cancellationToken).ConfigureAwait(false);
             foreach (var (entry, step, _) in plan.ReadAll())
                 await ListAsync(entry.Id, step).ConfigureAwait(false);
-            await run.CheckAsync(cancellationToken).ConfigureAwait(false);
+            await run.CheckAsync(keys, cancellationToken).ConfigureAwait(false);
         }).ConfigureAwait(false);
 
         NotePlan(revert, Describe(revert));
+        RefuseDuplicates(keys, arguments);
         var writes = await ConfirmAsync(plan, arguments, cancellationToken).ConfigureAwait(false);
         if (writes)
             await WriteAsync(run, plan, arguments, cancellationToken).ConfigureAwait(false);

@@ -25,6 +25,11 @@ internal abstract class DataCommand : RemoteCommand
         HelpName = "DIR",
     };
 
+    protected Option<bool> AllowDuplicates { get; } = new("--allow-duplicates")
+    {
+        Description = "Also writes if several states then have the same key of a unique index, and lists them. For a repair.",
+    };
+
     /// <summary>For a command that has a <see cref="DecodingSilo"/>: adds its default to the help of <c>--timeout</c>.</summary>
     protected void DescribeDecodingTimeout() => Options.First(option => option.Name == "--timeout").Description +=
         $" With --from, where the silo only decodes binary values: {DecodingSilo.DefaultTimeout.TotalSeconds}.";
@@ -39,12 +44,23 @@ internal abstract class DataCommand : RemoteCommand
             Note(arguments, advice);
     }
 
-    /// <summary>Ends a command that has written states. Returns its exit code, or 1 if a unique index has duplicates.</summary>
-    protected static async Task<int> CheckUniqueAsync(
-        int exitCode, AdminClient client, ParseResult arguments, CancellationToken cancellationToken) =>
-        await DuplicateKeys.CheckAsync(client, text => Note(arguments, text), cancellationToken).ConfigureAwait(false)
-            ? exitCode
-            : ExitCodes.NotDone;
+    /// <returns>Null if the operator allows duplicates.</returns>
+    protected PlannedKeys? CreatePlannedKeys(ParseResult arguments) =>
+        arguments.GetValue(AllowDuplicates) ? null : new(arguments.GetValue(Scratch)?.FullName);
+
+    /// <summary>The last step before a command writes states.</summary>
+    /// <exception cref="AdminException">It would give a key of a unique index to a second state.</exception>
+    protected static void RefuseDuplicates(PlannedKeys? keys, ParseResult arguments) =>
+        DuplicateKeys.Refuse(keys?.FindDuplicates() ?? [], text => Note(arguments, text));
+
+    /// <summary>
+    /// Ends a command that has written states. Returns its exit code, or 1 if a unique index has duplicates that were not allowed.
+    /// </summary>
+    protected async Task<int> CheckUniqueAsync(int exitCode, AdminClient client, ParseResult arguments, CancellationToken cancellationToken)
+    {
+        var isClean = await DuplicateKeys.CheckAsync(client, text => Note(arguments, text), cancellationToken).ConfigureAwait(false);
+        return isClean || arguments.GetValue(AllowDuplicates) ? exitCode : ExitCodes.NotDone;
+    }
 
     /// <returns>0 for <c>none</c>.</returns>
     protected static long ParseETag(string text) => text == "none" ? 0

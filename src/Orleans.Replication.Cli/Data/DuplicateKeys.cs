@@ -4,7 +4,7 @@ using Orleans.Replication.Data;
 
 namespace Orleans.Replication.Cli;
 
-/// <summary>Finds the keys of an index that several states have. No unique index refuses the writes of the tool.</summary>
+/// <summary>Reports the keys of an index that several states have, or would have after a command of the tool.</summary>
 internal static class DuplicateKeys
 {
     private const int PageSize = 1000;
@@ -43,51 +43,68 @@ internal static class DuplicateKeys
         while (query.Continuation.Length > 0);
     }
 
-    /// <summary>The last step of a command that has written states: checks each unique index, and reports to the operator.</summary>
+    /// <summary>Lists the first of the duplicates that a command would create, and refuses the command if there are any.</summary>
+    /// <exception cref="AdminException">There are duplicates.</exception>
+    public static void Refuse(IEnumerable<PlannedDuplicate> duplicates, Action<string> note)
+    {
+        var count = 0L;
+        foreach (var (index, key, grains) in duplicates)
+        {
+            if (++count > MaxShown)
+                continue;
+            foreach (var grain in grains.Take(MaxShown))
+                note($"  {index}  {key}  {grain}");
+        }
+
+        if (count == 0)
+            return;
+        throw new AdminException(
+            ExitCodes.NotDone,
+            $"Keys of a unique index that several states would have: {count:N0}. "
+            + (count > MaxShown ? $"The list shows {MaxShown} of them. " : "")
+            + "Nothing was written. Change one of the states first, or add --allow-duplicates and correct them afterwards.");
+    }
+
+    /// <summary>
+    /// The last step of a command that has written states: checks each unique index, and reports to the operator. A grain may
+    /// have taken a key since the check of <see cref="PlannedKeys"/>.
+    /// </summary>
     /// <returns>False if an index has duplicates, or could not be checked.</returns>
     public static async Task<bool> CheckAsync(AdminClient client, Action<string> note, CancellationToken cancellationToken)
     {
         var isClean = true;
-        foreach (var index in (await ListIndexesAsync(client, cancellationToken).ConfigureAwait(false)).Where(one => one.IsUnique))
+        try
         {
-            var command = $"orleans-replication indexes duplicates {index.Name}";
-            try
-            {
-                await WaitAsync(client, index, cancellationToken).ConfigureAwait(false);
-                var found = await ListAsync(client, index.Name, cancellationToken).Take(MaxShown).ToListAsync(cancellationToken)
-                    .ConfigureAwait(false);
-                if (found.Count == 0)
-                    continue;
-                note($"The states are written, but several have the same key of the unique index '{index.Name}'. Correct them, "
-                    + $"and check with: {command}");
-                found.ForEach(one => note($"  {one.Key}  {one.Grain}"));
-            }
-            catch (AdminException error)
-            {
-                note($"The states are written, but the unique index '{index.Name}' could not be checked. {error.Message} "
-                    + $"Check it later with: {command}");
-            }
-
-            isClean = false;
+            foreach (var index in (await ListIndexesAsync(client, cancellationToken).ConfigureAwait(false)).Where(one => one.IsUnique))
+                isClean &= await CheckAsync(client, index, note, cancellationToken).ConfigureAwait(false);
+            return isClean;
         }
+        catch (AdminException error)
+        {
+            note($"The states are written, but the unique indexes could not be checked. {error.Message} "
+                + "Check each of them later with: orleans-replication indexes duplicates INDEX");
+            return false;
+        }
+    }
 
-        return isClean;
+    private static async Task<bool> CheckAsync(
+        AdminClient client, IndexStatus index, Action<string> note, CancellationToken cancellationToken)
+    {
+        await WaitAsync(client, index, cancellationToken).ConfigureAwait(false);
+        var found = await ListAsync(client, index.Name, cancellationToken).Take(MaxShown).ToListAsync(cancellationToken)
+            .ConfigureAwait(false);
+        if (found.Count == 0)
+            return true;
+        note($"The states are written, but several have the same key of the unique index '{index.Name}'. Correct them, "
+            + $"and check with: orleans-replication indexes duplicates {index.Name}");
+        found.ForEach(one => note($"  {one.Key}  {one.Grain}"));
+        return false;
     }
 
     private static (string Key, string Grain) Show(FoundGrain hit) => (hit.Key, ListedText.Of(GrainKeys.Of(hit.Grain)!.Value));
 
-    private static async Task<IReadOnlyList<IndexStatus>> ListIndexesAsync(AdminClient client, CancellationToken cancellationToken)
-    {
-        try
-        {
-            return (await client.AskAsync(new AdminRequest { Rules = new() }, cancellationToken).ConfigureAwait(false)).Rules.Indexes;
-        }
-        catch (AdminException)
-        {
-            // A silo of an earlier release does not know the request. The writes are done, so the command has not failed.
-            return [];
-        }
-    }
+    private static async Task<IReadOnlyList<IndexStatus>> ListIndexesAsync(AdminClient client, CancellationToken cancellationToken) =>
+        (await client.AskAsync(new AdminRequest { Rules = new() }, cancellationToken).ConfigureAwait(false)).Rules.Indexes;
 
     private static async Task WaitAsync(AdminClient client, IndexStatus? index, CancellationToken cancellationToken)
     {

@@ -27,6 +27,9 @@ internal sealed class ImportRun(AdminClient client, ImportFile file, ImportReque
     /// <summary>With <see cref="ImportRequest.IfUnchanged"/>: the entries that had the value of their line already.</summary>
     public long Same { get; private set; }
 
+    /// <summary>For a check: receives what the entries would do to unique indexes.</summary>
+    public PlannedKeys? Keys { get; init; }
+
     public CountedEntries Untyped { get; } = new();
 
     /// <summary>The nearest known names for the first of the <see cref="Untyped"/> entries; may be empty.</summary>
@@ -111,7 +114,7 @@ internal sealed class ImportRun(AdminClient client, ImportFile file, ImportReque
             Classes = { file.Summary.Classes.Select(pair => new ClassAlias { Name = pair.Name, Alias = pair.Alias }) },
         };
         DataRequest request = import.IfUnchanged ? new() { ImportUnchanged = import } : new() { Import = import };
-        return client.AskDataAsync(request, destination: null, cancellationToken);
+        return PlannedKeys.AskAsync(client, request, Keys, cancellationToken);
     }
 
     private async Task EndAllAsync()

@@ -23,7 +23,7 @@ internal abstract class WritingCommand : DataCommand
 
     protected WritingCommand(string name, string description) : base(name, description)
     {
-        foreach (var option in (Option[])[_map, _unchecked, Scratch])
+        foreach (var option in (Option[])[_map, _unchecked, AllowDuplicates, Scratch])
             Options.Add(option);
     }
 

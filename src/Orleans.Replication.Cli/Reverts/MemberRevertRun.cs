@@ -35,15 +35,16 @@ internal sealed class MemberRevertRun(AdminClient client, RevertSelection select
 
     /// <summary>Fills the plan with the states in which a member differs. Writes nothing.</summary>
     /// <param name="listsAll">False to print only the states that stay damaged.</param>
+    /// <param name="keys">Receives what the merged states would do to unique indexes.</param>
     /// <exception cref="ArgumentException">No compared state has one of the members.</exception>
-    public async Task PlanAsync(bool listsAll, CancellationToken cancellationToken)
+    public async Task PlanAsync(bool listsAll, PlannedKeys? keys, CancellationToken cancellationToken)
     {
         EntryId? compared = null;
         await foreach (var page in selection.FindAsync(cancellationToken).ConfigureAwait(false))
         {
             page.RemoveAll(entry => !MemberRevert.Covers(entry.Id));
             Skipped += page.RemoveAll(entry => entry.IsDeleted || entry.Digest.IsEmpty);
-            await foreach (var (entry, result) in AskAsync(page, writes: false, cancellationToken).ConfigureAwait(false))
+            await foreach (var (entry, result) in AskAsync(page, writes: false, keys, cancellationToken).ConfigureAwait(false))
             {
                 _known.UnionWith(result.KnownPaths);
                 compared ??= result.Problem.Length == 0 ? entry.Id : null;
@@ -73,7 +74,8 @@ internal sealed class MemberRevertRun(AdminClient client, RevertSelection select
         foreach (var page in plan.ReadAll().Where(one => one.Writes).Chunk(BatchEntries))
         {
             var positions = page.ToDictionary(one => one.Entry.Id, one => one.Position);
-            await foreach (var (entry, result) in AskAsync(page.Select(one => one.Entry), writes: true, cancellationToken).ConfigureAwait(false))
+            var answers = AskAsync(page.Select(one => one.Entry), writes: true, keys: null, cancellationToken);
+            await foreach (var (entry, result) in answers.ConfigureAwait(false))
             {
                 var step = StepOf(result) ?? RevertStep.Done;
                 plan.Change(positions[entry.Id], step);
@@ -105,7 +107,7 @@ internal sealed class MemberRevertRun(AdminClient client, RevertSelection select
             .FirstAsync(cancellationToken).ConfigureAwait(false);
 
     private async IAsyncEnumerable<(ChangedEntry Entry, RevertedMembers Result)> AskAsync(
-        IEnumerable<ChangedEntry> entries, bool writes, [EnumeratorCancellation] CancellationToken cancellationToken)
+        IEnumerable<ChangedEntry> entries, bool writes, PlannedKeys? keys, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
         var waiting = new Queue<ChangedEntry>(entries);
         while (waiting.Count > 0)
@@ -125,7 +127,8 @@ internal sealed class MemberRevertRun(AdminClient client, RevertSelection select
                 bytes += versions.CalculateSize();
             }
 
-            var reply = await client.AskDataAsync(new() { RevertMembers = request }, destination: null, cancellationToken).ConfigureAwait(false);
+            var reply = await PlannedKeys.AskAsync(client, new() { RevertMembers = request }, keys, cancellationToken)
+                .ConfigureAwait(false);
             MayBeActive |= reply.MayBeActive;
             HasLeftAny |= reply.Members.Any(StaysDamaged);
             foreach (var answered in sent.Zip(reply.Members))

@@ -38,13 +38,13 @@ internal sealed partial class RevertImport(AdminClient client, EntryExport good,
     }
 
     /// <summary>Lets the silo check that the grains can read the values. Writes nothing.</summary>
-    public Task CheckAsync(Action<long> progressed, CancellationToken cancellationToken) =>
-        RunAsync(writes: false, _ => { }, progressed, cancellationToken);
+    public Task CheckAsync(PlannedKeys? keys, Action<long> progressed, CancellationToken cancellationToken) =>
+        RunAsync(writes: false, keys, _ => { }, progressed, cancellationToken);
 
     /// <param name="changed">Receives each entry that stays, because it has another etag.</param>
     public Task<ImportRun> WriteAsync(
         Action<PlannedEntry> changed, Action<long> progressed, CancellationToken cancellationToken) =>
-        RunAsync(writes: true, changed, progressed, cancellationToken);
+        RunAsync(writes: true, keys: null, changed, progressed, cancellationToken);
 
     public void Dispose()
     {
@@ -56,13 +56,14 @@ internal sealed partial class RevertImport(AdminClient client, EntryExport good,
     private static partial Regex LineNumber();
 
     private async Task<ImportRun> RunAsync(
-        bool writes, Action<PlannedEntry> changed, Action<long> progressed, CancellationToken cancellationToken)
+        bool writes, PlannedKeys? keys, Action<PlannedEntry> changed, Action<long> progressed, CancellationToken cancellationToken)
     {
         var request = new ImportRequest { Writes = writes, Unchecked = Unchecked, IfUnchanged = true, FromBackup = true };
 #pragma warning disable CA2000 // It would only dispose the stream, which this object owns.
         var run = new ImportRun(client, new ImportFile(_lines), request, fromLine: 1)
         {
             Changed = entry => changed(OwnerOf(entry.FirstLine)),
+            Keys = keys,
         };
 #pragma warning restore CA2000
         try

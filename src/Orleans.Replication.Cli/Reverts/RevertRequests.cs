@@ -23,7 +23,7 @@ internal sealed class RevertRequests(AdminClient client, string incarnation, Ent
     /// <exception cref="AdminException">The backups are of another cluster, or the silo is too old.</exception>
     public async Task<List<PlannedEntry>> CompareAsync(List<ChangedEntry> entries, CancellationToken cancellationToken)
     {
-        var reply = await AskAsync(entries, new() { WithContents = ByValue }, cancellationToken).ConfigureAwait(false);
+        var reply = await AskAsync(entries, new() { WithContents = ByValue }, keys: null, cancellationToken).ConfigureAwait(false);
         if (ByValue && reply.Contents.Count != reply.Verdicts.Count(verdict => verdict == RevertVerdict.Changed))
             throw new AdminException(ExitCodes.NotDone, "This silo's release lacks --by-value. Name an updated silo with --at.");
         var contents = new Queue<EntryContent>(reply.Contents);
@@ -46,11 +46,15 @@ internal sealed class RevertRequests(AdminClient client, string incarnation, Ent
         return steps;
     }
 
+    /// <summary>Collects the keys that a deletion of the entries would release. Writes nothing.</summary>
+    public Task PlanDeletionAsync(List<ChangedEntry> entries, PlannedKeys keys, CancellationToken cancellationToken) =>
+        AskAsync(entries, new(), keys, cancellationToken);
+
     /// <summary>Deletes the entries that have their etag.</summary>
     /// <returns>The step that was taken for each entry.</returns>
     public async Task<IEnumerable<RevertStep>> DeleteAsync(List<ChangedEntry> entries, CancellationToken cancellationToken)
     {
-        var reply = await AskAsync(entries, new() { Deletes = true }, cancellationToken).ConfigureAwait(false);
+        var reply = await AskAsync(entries, new() { Deletes = true }, keys: null, cancellationToken).ConfigureAwait(false);
         MayBeActive |= reply.MayBeActive;
         return entries.Zip(reply.Verdicts, StepOf);
     }
@@ -75,7 +79,7 @@ internal sealed class RevertRequests(AdminClient client, string incarnation, Ent
     }
 
     private async Task<DataReply> AskAsync(
-        List<ChangedEntry> entries, RevertRequest template, CancellationToken cancellationToken)
+        List<ChangedEntry> entries, RevertRequest template, PlannedKeys? keys, CancellationToken cancellationToken)
     {
         var replies = new DataReply();
         var messages = entries.ConvertAll(entry => entry.ToMessage());
@@ -83,8 +87,7 @@ internal sealed class RevertRequests(AdminClient client, string incarnation, Ent
         foreach (var some in messages.Chunk(atOnce).DefaultIfEmpty([]))
         {
             var request = new RevertRequest(template) { Incarnation = incarnation, Entries = { some } };
-            var reply = await client.AskDataAsync(new() { Revert = request }, destination: null, cancellationToken)
-                .ConfigureAwait(false);
+            var reply = await PlannedKeys.AskAsync(client, new() { Revert = request }, keys, cancellationToken).ConfigureAwait(false);
             replies.MergeFrom(reply);
         }
 

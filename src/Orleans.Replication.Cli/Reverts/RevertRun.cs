@@ -34,11 +34,16 @@ internal sealed class RevertRun(RevertPlan plan, RevertRequests silo, RevertImpo
     }
 
     /// <summary>Lets the silo check that the grains can read the values that return. Writes nothing.</summary>
-    public async Task CheckAsync(CancellationToken cancellationToken)
+    /// <param name="keys">Receives what the revert would do to unique indexes.</param>
+    public async Task CheckAsync(PlannedKeys? keys, CancellationToken cancellationToken)
     {
         await import.FillAsync(plan.ReadAll(), cancellationToken).ConfigureAwait(false);
-        await DataFiles.WithProgressAsync("Checking", import.Bytes, bar => import.CheckAsync(bar, cancellationToken))
+        await DataFiles.WithProgressAsync("Checking", import.Bytes, bar => import.CheckAsync(keys, bar, cancellationToken))
             .ConfigureAwait(false);
+        if (keys is not { IsAnyTaken: true })
+            return;
+        foreach (var batch in plan.ReadAll().Where(one => one.Step == RevertStep.Delete).Chunk(BatchEntries))
+            await silo.PlanDeletionAsync([.. batch.Select(one => one.Entry)], keys, cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>Follows <see cref="CheckAsync"/>. Afterwards, the plan has the steps that were taken.</summary>

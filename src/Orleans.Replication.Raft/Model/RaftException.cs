@@ -38,11 +38,14 @@ public sealed class CommandFailedException(string message, Exception? innerExcep
     /// <summary>The code of a guard's refusal; 0 for other failures, and from a leader of release 0.2.0.</summary>
     internal int Code { get; init; }
 
+    /// <summary>The leader's own text, as it is in the message.</summary>
+    internal string Reason { get; private init; } = "";
+
     /// <summary>Creates the error from the payload of a result with <see cref="CommandStatus.Failed"/>.</summary>
     internal static CommandFailedException Of(string group, ReadOnlyMemory<byte> reason, int code)
     {
         var text = System.Text.Encoding.UTF8.GetString(reason.Span);
-        return new($"The leader of group '{group}' could not run the command. {text} Nothing was written.") { Code = code };
+        return new($"The leader of group '{group}' could not run the command. {text} Nothing was written.") { Code = code, Reason = text };
     }
 }
 

@@ -72,6 +72,11 @@ internal sealed class DataMap(CatalogContent catalog, string? service, IReadOnly
 
     public DataProvider? Find(string name) => providers.FirstOrDefault(provider => provider.Name == name);
 
+    /// <exception cref="ArgumentException">The provider is unknown.</exception>
+    public EntryPlace PlaceOf(EntryId entry) => Find(entry.Provider) is { } provider
+        ? new(provider.Layout, provider.GroupOf(entry.Grain), provider.Layout.HeadKey(entry, service))
+        : throw new ArgumentException(Unknown(entry.Provider));
+
     /// <summary>Returns the providers with a name or of a kind; all for null. No two of them share records.</summary>
     /// <exception cref="ArgumentException">There is none.</exception>
     public IReadOnlyList<DataProvider> Select(string? name)

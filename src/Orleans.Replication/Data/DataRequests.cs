@@ -1,3 +1,4 @@
+using Google.Protobuf;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 using Orleans.Replication.Cluster.Administration;
@@ -12,8 +13,8 @@ namespace Orleans.Replication.Data;
 
 /// <summary>Answers <c>orleans-replication state</c>, <c>usage</c>, <c>export</c> and <c>import</c>.</summary>
 internal sealed partial class DataRequests(
-    StateListing listing, DataRoutes routes, [SiloClock] TimeProvider time, ILoggerFactory loggers, IServiceProvider services)
-    : IDataRequests
+    StateListing listing, DataRoutes routes, IUniqueKeys keys, [SiloClock] TimeProvider time, ILoggerFactory loggers,
+    IServiceProvider services) : IDataRequests
 {
     private readonly ILogger _logger = loggers.CreateLogger(LogCategories.Data).WithPrintableText();
 
@@ -73,18 +74,24 @@ internal sealed partial class DataRequests(
                 var import = request.Import ?? request.ImportUnchanged;
                 if (import is { FromBackup: true, Writes: true, FirstLine: 1 })
                     LogRevert(call.Peer, "puts back");
-                return await ImportAsync(call, import, reader, writer, cancellationToken).ConfigureAwait(false);
+                var (imported, planned) = await ImportAsync(call, import, reader, writer, cancellationToken).ConfigureAwait(false);
+                await SendKeysAsync(planned).ConfigureAwait(false);
+                return imported;
             case DataRequest.KindOneofCase.Revert:
                 if (request.Revert!.Deletes)
                     LogRevert(call.Peer, "deletes");
-                return await new EntryRevert(reader, routes, writer, services).RunAsync(request.Revert, cancellationToken)
+                var verdicts = await new EntryRevert(reader, routes, writer, services).RunAsync(request.Revert, cancellationToken)
                     .ConfigureAwait(false);
+                var places = request.Revert.Entries.Select(entry => reader.Map.PlaceOf(ChangedEntry.Of(entry).Id));
+                await SendKeysAsync(places.Select(place => new PlannedChange(place, Head: null))).ConfigureAwait(false);
+                return verdicts;
             case DataRequest.KindOneofCase.RevertMembers:
                 if (request.RevertMembers!.Writes)
                     LogRevert(call.Peer, "changes members of");
                 var members = new MemberRevert(request.RevertMembers, reader, writer.MaxBytes, services);
-                return await members.RunAsync(lines => ImportAsync(call, lines, reader, writer, cancellationToken), cancellationToken)
-                    .ConfigureAwait(false);
+                var merged = await members.RunAsync(StoreAsync, cancellationToken).ConfigureAwait(false);
+                await SendKeysAsync(members.Planned).ConfigureAwait(false);
+                return merged;
             case DataRequest.KindOneofCase.Raise:
                 await new ImportClock(reader.Map, routes, writer, time, services).RaiseAsync(request.Raise, cancellationToken)
                     .ConfigureAwait(false);
@@ -102,9 +109,27 @@ internal sealed partial class DataRequests(
             default:
                 throw new RpcException(FailureKind.Invalid, "This silo's version does not know the request. Update the silo.");
         }
+
+        async Task<DataReply> StoreAsync(ImportRequest lines) =>
+            (await ImportAsync(call, lines, reader, writer, cancellationToken).ConfigureAwait(false)).Reply;
+
+        Task SendKeysAsync(IEnumerable<PlannedChange> changes) =>
+            request.ListsKeys ? ListKeysAsync([.. changes], reader, answer, cancellationToken) : Task.CompletedTask;
     }
 
-    private async Task<DataReply> ImportAsync(
+    private async Task ListKeysAsync(
+        List<PlannedChange> changes, EntryReader reader, PatientAnswer answer, CancellationToken cancellationToken)
+    {
+        using var bytes = new MemoryStream();
+        foreach (var use in await keys.ListAsync(changes, reader, cancellationToken).ConfigureAwait(false))
+            use.WriteDelimitedTo(bytes);
+        var destination = new ChunkStream(answer.SendAsync);
+        await using (destination.ConfigureAwait(false))
+            await destination.WriteAsync(bytes.GetBuffer().AsMemory(0, (int)bytes.Length), cancellationToken).ConfigureAwait(false);
+    }
+
+    /// <returns>The reply, and after a check also the changes that the import would make.</returns>
+    private async Task<(DataReply Reply, IEnumerable<PlannedChange> Planned)> ImportAsync(
         RpcCall<AdminResponse> call, ImportRequest request, EntryReader reader, EntryWriter writer,
         CancellationToken cancellationToken)
     {
@@ -138,7 +163,7 @@ internal sealed partial class DataRequests(
             reply.Changed = put.Id.ToString();
         }
 
-        return reply;
+        return (reply, import.PlanOf(entries));
 
         async Task WriteAsync(Action<EntryId> stays)
         {
@@ -244,7 +269,7 @@ internal sealed partial class DataRequests(
         }
 
         public ValueTask SendProgressAsync(long done) =>
-            SendAsync(new() { Chunk = Google.Protobuf.ByteString.CopyFromUtf8(FormattableString.Invariant($"{done}\n")) });
+            SendAsync(new() { Chunk = ByteString.CopyFromUtf8(FormattableString.Invariant($"{done}\n")) });
 
         public async Task<DataReply> WaitAsync(Task<DataReply> work)
         {
@@ -256,7 +281,7 @@ internal sealed partial class DataRequests(
                     return await work.ConfigureAwait(false);
 
                 // If the caller is gone, the work is cancelled too.
-                await SendAsync(new() { Chunk = Google.Protobuf.ByteString.Empty }).AsTask()
+                await SendAsync(new() { Chunk = ByteString.Empty }).AsTask()
                     .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
         }

@@ -40,6 +40,15 @@ internal sealed class EntryImport(ImportRequest request, EntryReader reader, Ent
         : request.Overwrites ? null
         : request.Etag;
 
+    /// <summary>Follows a check. Returns the changes that the same request would make if it wrote.</summary>
+    public IEnumerable<PlannedChange> PlanOf(List<DecodedEntry> entries)
+    {
+        // The entry of a put exists, and the check has compared its etag.
+        var staying = request.HasEtag ? [] : Unwritten;
+        return entries.ExceptBy(staying.Select(entry => entry.Line), entry => entry.Line)
+            .Where(entry => entry.Head is not null).Select(entry => new PlannedChange(entry.Place, entry.Head));
+    }
+
     /// <exception cref="RpcException">An entry does not have the etag of the request.</exception>
     public async Task<ImportReply> RunAsync(List<DecodedEntry> entries, CancellationToken cancellationToken)
     {

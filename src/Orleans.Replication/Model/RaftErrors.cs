@@ -13,7 +13,7 @@ internal static class RaftErrors
         GroupBusyException => new ReplicationBusyException(error.Message),
         GroupUnavailableException => new ReplicationUnavailableException(error.Message),
         OutcomeUnknownException => new ReplicationOutcomeUnknownException(error.Message),
-        CommandFailedException failed => new OperationRejectedException(error.Message).WithCode(failed.Code),
+        CommandFailedException failed => DuplicateRefusal.ToError(failed),
         RaftStorageException => new ReplicationConfigurationException(error.Message, error),
         _ => new ReplicationOutcomeUnknownException($"{error.GetType().Name}: {error.Message}"),
     };

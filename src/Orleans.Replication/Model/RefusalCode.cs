@@ -13,6 +13,9 @@ internal enum RefusalCode
 
     /// <summary>An operator replaces the entry, or a unique index is built. The write will succeed soon, in this group.</summary>
     Replacing = 3,
+
+    /// <summary>Another state has the key of a unique index. A repetition is refused again. See <see cref="DuplicateRefusal"/>.</summary>
+    Duplicate = 4,
 }
 
 /// <summary>Keeps a <see cref="RefusalCode"/> in <see cref="Exception.HResult"/>, so that callers get the same types as ever.</summary>
@@ -20,9 +23,6 @@ internal static class RefusalCodes
 {
     /// <summary>Processes of release 0.2.0 know no codes. They send and look for this text instead: do not change it.</summary>
     public const string MovingText = "is being moved to another group";
-
-    /// <summary>The name of the index and a quote follow. It is a text, because the parts of a batch have no codes.</summary>
-    public const string DuplicateText = "Another state has this key of the unique index '";
 
     /// <summary>The bits for a failure, and for a code that is not Microsoft's.</summary>
     private const int Facility = unchecked((int)0xA052_0000);
@@ -35,8 +35,6 @@ internal static class RefusalCodes
     {
         if (code == 0 && error.Message.Contains($"' {MovingText}. Retry in a moment.", StringComparison.Ordinal))
             code = (int)RefusalCode.Moving;
-        if (error is OperationRejectedException && error.Message.Split(DuplicateText) is [_, var rest])
-            error = new DuplicateKeyException(error.Message, index: rest.Split('\'')[0]);
         if (code != 0)
             error.HResult = Facility | (code & ushort.MaxValue);
         return error;

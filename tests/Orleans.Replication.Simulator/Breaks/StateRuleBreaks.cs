@@ -85,7 +85,7 @@ internal static class StateRuleBreaks
         if (IndexHeader.Find(entries, name) is not { Phase: IndexPhase.Ready })
             return true;
         return applied.Scan(new IndexKeys(name).Entry(IndexKeys.PositionOf(__instance.Key, []))).Any()
-            ? throw new CommandRefusedException(new($"{RefusalCodes.DuplicateText}{name}'.", Code: 0))
+            ? throw __instance.Refuse()
             : false;
     }
 

@@ -15,6 +15,9 @@ internal sealed class MemberRevert(RevertMembersRequest request, EntryReader rea
 
     private readonly StateTypes _types = new(reader.Map, services);
 
+    /// <summary>After a request that only judges: the merged states.</summary>
+    public List<PlannedChange> Planned { get; } = [];
+
     /// <summary>True for the kinds whose entry is one value with members.</summary>
     public static bool Covers(EntryId entry) => DataNames.KindOf(entry.Provider) is DataNames.Storage or DataNames.States;
 
@@ -37,6 +40,8 @@ internal sealed class MemberRevert(RevertMembersRequest request, EntryReader rea
                     merged.Add((position, line));
             }
 
+            if (!request.Writes)
+                Planned.AddRange(merged.Select(one => PlanOf(one.Line)));
             if (!request.Writes || merged.Count == 0)
                 return reply;
             var lines = await FormatAsync(merged.Select(one => one.Line), cancellationToken).ConfigureAwait(false);
@@ -67,6 +72,13 @@ internal sealed class MemberRevert(RevertMembersRequest request, EntryReader rea
         var record = layout.AsExported(stored);
         var start = layout.ValueStart(part: null, record);
         return start < 0 || start > record.Length ? (record, default) : (record[..start], record[start..]);
+    }
+
+    private PlannedChange PlanOf(RecordLine merged)
+    {
+        var place = reader.Map.PlaceOf(merged.Id);
+        byte[] record = [.. merged.Frame!.Value.Span, .. merged.Bytes!.Value.Span];
+        return new(place, place.Layout.AsImported(record));
     }
 
     private EntryId IdOf(int position) => ChangedEntry.Of(request.Entries[position].Entry).Id;

@@ -22,7 +22,7 @@ internal static class AccessFailures
         FailureKind.DiskFull => new ReplicationDiskFullException(failure.Message),
         FailureKind.Busy => new ReplicationBusyException(failure.Message),
         FailureKind.Unavailable => new ReplicationUnavailableException(failure.Message),
-        FailureKind.Rejected => new OperationRejectedException(failure.Message).WithCode(failure.Code),
+        FailureKind.Rejected => DuplicateRefusal.ToError(failure.Message, failure.Code, failure.Index),
         FailureKind.NotKept => new VersionNotKeptException(request.ReadAt?.Version ?? 0, failure.Version),
         FailureKind.NotReached => NotReached(request.ReadAt?.Version ?? 0, failure.Message),
         FailureKind.Invalid or FailureKind.Malformed => new ArgumentException(failure.Message),

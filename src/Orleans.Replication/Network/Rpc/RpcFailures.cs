@@ -44,8 +44,14 @@ internal static class RpcFailures
             _ => new Failure { Kind = mayHaveChanged ? FailureKind.OutcomeUnknown : FailureKind.Unavailable, Message = $"{error.GetType().Name}: {error.Message}" },
         };
 
-        Failure Failed(FailureKind kind, long version = 0) =>
-            new() { Kind = kind, Message = error.Message, Version = version, Code = (int)RefusalCodes.Of(error) };
+        Failure Failed(FailureKind kind, long version = 0) => new()
+        {
+            Kind = kind,
+            Message = error.Message,
+            Version = version,
+            Code = (int)RefusalCodes.Of(error),
+            Index = (error as DuplicateKeyException)?.Index ?? "",
+        };
     }
 
     private static FailureKind KindOf(MembershipChangeRefusal reason) => reason switch

@@ -20,6 +20,9 @@ internal sealed class RuleAdministration(
         Encoder = System.Text.Encodings.Web.JavaScriptEncoder.UnsafeRelaxedJsonEscaping,
     };
 
+    /// <summary>Formats a result of <see cref="KeyCodec.Show(ReadOnlySpan{char}, ReadOnlySpan{byte})"/> for the tool.</summary>
+    public static string ToJson(object? key) => JsonSerializer.Serialize(key, KeyFormat);
+
     public async Task<RulesReply> AnswerAsync(RulesRequest request, CancellationToken cancellationToken)
     {
         if (request.KindCase == RulesRequest.KindOneofCase.None)
@@ -62,7 +65,7 @@ internal sealed class RuleAdministration(
 
     private static FoundGrain Describe(IndexHit<object?> hit) => new()
     {
-        Key = JsonSerializer.Serialize(hit.Key, KeyFormat),
+        Key = ToJson(hit.Key),
         Grain = new()
         {
             Type = ByteString.CopyFrom(hit.Grain.Type.AsSpan()),

@@ -11,6 +11,9 @@ namespace Orleans.Replication.Providers.StateRules.Indexes;
 /// </summary>
 internal readonly record struct AddedKey(DeclaredIndex Index, byte[] Key)
 {
+    /// <summary>The number of records in the sample of <see cref="RequireAgreement"/>. All writes of the group wait for it.</summary>
+    private const int SampledRecords = 32;
+
     /// <summary>Collects the keys that a record did not have before the command. Call it before the index is updated.</summary>
     public static void FindAdded(DeclaredIndex unique, SelectedRecord record, IAccompaniedCommand command, List<AddedKey> added)
     {
@@ -27,6 +30,32 @@ internal readonly record struct AddedKey(DeclaredIndex Index, byte[] Key)
         }
     }
 
+    /// <summary>
+    /// Refuses the key while the entries are known to be of another build. A new leader takes writes before its
+    /// <see cref="IndexAudit"/> has begun, so it compares the first states here, until they agree.
+    /// </summary>
+    public void RequireAgreement(IAccompaniedCommand command, TimeProvider time)
+    {
+        var entries = command.Open();
+        if (RepairMark.IsIn(entries, Index))
+            throw NotYet(Index, RepairMark.Reason);
+        if (command.Cache.ContainsKey(Index.Id) || !IsReady(Index, entries))
+            return;
+        var sample = new IndexComparison(Index, SampledRecords, time).Run(command.Records, entries, Index.State.Source.Prefix);
+        if (sample.Differing.Count > 0)
+            throw NotYet(Index, RepairMark.Reason);
+        command.Cache[Index.Id] = Index;
+    }
+
+    /// <summary>The refusal for a key that another state has. It does not contain the key, which may be personal data.</summary>
+    public CommandRefusedException Refuse()
+    {
+        var advice = HasNullPart(KeyCodec.Show(Index.Index.Codec.Name, Key))
+            ? "A part of the key is null, which counts like any other value. To leave such states out, let the selector return no key."
+            : null;
+        return new(DuplicateRefusal.Of(Index.Index.Name, advice));
+    }
+
     /// <summary>Call it when the index has all changes of the command. So the states of a transaction can swap their keys.</summary>
     /// <param name="entries">The table of the indexes. Its scans include the commands that are not committed yet.</param>
     public void RequireSingle(IStateReader entries, bool isShard)
@@ -38,16 +67,18 @@ internal readonly record struct AddedKey(DeclaredIndex Index, byte[] Key)
             throw NotYet(Index, "It is being built.");
         var keys = new IndexKeys(name);
         if (entries.Scan(keys.Entry(IndexKeys.PositionOf(Key, []))).Skip(1).Any())
-            throw new CommandRefusedException(new($"{RefusalCodes.DuplicateText}{name}'.", Code: 0));
+            throw Refuse();
         if (entries.Scan(keys.Skipped([])).Any())
             throw NotYet(Index, "It has skipped a state, which may have the key. 'orleans-replication indexes' names that state.");
     }
+
+    private static bool HasNullPart(object? key) => key is List<object?> parts && parts.Exists(part => part is null || HasNullPart(part));
 
     /// <remarks>A ready index has the keys, which saves the deserialization of the former state.</remarks>
     private static IReadOnlyList<byte[]> ReadFormerKeys(DeclaredIndex unique, SelectedRecord record, IAccompaniedCommand command)
     {
         var entries = command.Open();
-        if (!IsReady(unique, entries))
+        if (!IsReady(unique, entries) || RepairMark.IsIn(entries, unique))
             return new SelectedRecord(record.Key.ToArray(), command.Before(record.Key)).Select(unique).Keys;
         return entries.TryGet(new IndexKeys(unique.Index.Name).Reverse(record.Key), out var reverse)
             ? Selection.Decode(reverse.Value)

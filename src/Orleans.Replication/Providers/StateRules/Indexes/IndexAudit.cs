@@ -7,7 +7,6 @@ using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Jobs;
 using Orleans.Replication.Model;
 using Orleans.Replication.Raft;
-using Orleans.Replication.Raft.StateMachine;
 using Orleans.Runtime;
 using static Orleans.Replication.Providers.StateRules.Indexes.IndexTable;
 
@@ -16,7 +15,8 @@ namespace Orleans.Replication.Providers.StateRules.Indexes;
 /// <summary>
 /// Repairs entries that another build has derived. An unchanged selector can give other keys, for example after a member
 /// was inserted into an enum. The first leadership of a process compares all states with their reverse records. A later
-/// one takes a sample, and goes on to all others after a difference.
+/// one takes a sample, and goes on to all others after a difference. A unique index is incomplete from that difference on:
+/// see <see cref="RepairMark"/>.
 /// </summary>
 internal sealed partial class IndexAudit(DeclaredRules own, [SiloClock] TimeProvider time, ILoggerFactory loggers) : IJobSource
 {
@@ -25,8 +25,6 @@ internal sealed partial class IndexAudit(DeclaredRules own, [SiloClock] TimeProv
 
     /// <summary>The pause after a step, as a multiple of its duration. So all passes take a quarter of a core.</summary>
     private const int PauseFactor = 3;
-
-    private static readonly TimeSpan MaxStepTime = TimeSpan.FromMilliseconds(50);
 
     private readonly ILogger _logger = loggers.CreateLogger(LogCategories.StateRules).WithPrintableText();
 
@@ -43,7 +41,12 @@ internal sealed partial class IndexAudit(DeclaredRules own, [SiloClock] TimeProv
     {
         foreach (var declared in own.Indexes)
         {
-            var pass = led.Notes<ConcurrentDictionary<string, Pass>>().GetOrAdd(declared.Id, _ => Begin(led.Group, declared));
+            var passes = led.Notes<ConcurrentDictionary<string, Pass>>();
+            var pass = passes.GetOrAdd(declared.Id, _ => Begin(led.Group, declared));
+
+            // The mark of a former leader can arrive late.
+            if (pass.IsDone && IsMarked(led.Group, declared))
+                pass = passes[declared.Id] = Begin(led.Group, declared);
             if (!pass.IsDone && FindReady(led.Group, declared) is not null)
                 yield return new($"The comparison of index '{declared.Index.Name}'", run => RunAsync(run, declared, pass));
         }
@@ -55,6 +58,12 @@ internal sealed partial class IndexAudit(DeclaredRules own, [SiloClock] TimeProv
         && header.Id == declared.Id && FenceTable.Of(group)?.FindReason(sample.Table, sample.Key.Span) is null
             ? header
             : null;
+
+    private static bool IsMarked(RaftGroup group, DeclaredIndex declared) => RepairMark.IsIn(group.GetReader(TableName), declared);
+
+    /// <returns>False if the job must try again later.</returns>
+    private static async Task<bool> TryProposeAsync(JobRun run, Command step) =>
+        (await run.Client.ProposeAsync(step, run.Ended).ConfigureAwait(false)).Status == CommandStatus.Ok;
 
     /// <remarks>The sample is the first states, because the repairs of another build begin there too.</remarks>
     private Pass Begin(RaftGroup group, DeclaredIndex declared) => new()
@@ -70,7 +79,8 @@ internal sealed partial class IndexAudit(DeclaredRules own, [SiloClock] TimeProv
         Interlocked.Increment(ref _passes);
         try
         {
-            while (pass is { Next: not null, Left: > 0 })
+            // A mark ends only after a comparison of all states, also if a former leader has set it.
+            while (pass.Next is not null && (pass.Left > 0 || IsMarked(run.Group, declared)))
             {
                 if (FindReady(run.Group, declared) is not { } header
                     || !await run.PaceAsync(() => StepAsync(run, header, declared, pass), PauseFactor * _passes)
@@ -83,6 +93,10 @@ internal sealed partial class IndexAudit(DeclaredRules own, [SiloClock] TimeProv
             Interlocked.Decrement(ref _passes);
         }
 
+        if (pass.Next is null && IsMarked(run.Group, declared)
+            && (FindReady(run.Group, declared) is not { } marked
+                || !await TryProposeAsync(run, RepairMark.Remove(marked)).ConfigureAwait(false)))
+            return;
         _agreeing.GetOrCreateValue(run.Group)[declared.Id] = pass.IsDone = true;
         if (pass.Repaired > 0)
             LogRepaired(declared.Index.Name, run.Group.Name, pass.Repaired);
@@ -91,7 +105,7 @@ internal sealed partial class IndexAudit(DeclaredRules own, [SiloClock] TimeProv
     /// <returns>False if the job must try again later.</returns>
     private async Task<bool> StepAsync(JobRun run, IndexHeader header, DeclaredIndex declared, Pass pass)
     {
-        var (differing, compared, next) = Compare(run.Group, header, declared, pass.Next);
+        var (differing, compared, next) = Compare(run.Group, declared, pass.Next);
         if (differing.Count > 0 && pass.Repaired == 0)
         {
             _agreeing.GetOrCreateValue(run.Group).TryRemove(declared.Id, out _);
@@ -99,6 +113,9 @@ internal sealed partial class IndexAudit(DeclaredRules own, [SiloClock] TimeProv
             LogDiffers(header.Name, run.Group.Name, header.Source.GrainOf(differing[0]));
         }
 
+        var needsMark = declared.Index.Unique && pass.Repaired + differing.Count > 0 && !IsMarked(run.Group, declared);
+        if (needsMark && !await TryProposeAsync(run, RepairMark.Set(header)).ConfigureAwait(false))
+            return false;
         for (var done = 0; done < differing.Count;)
         {
             var step = ToCommand(header, StepKind.Retry, default, differing.Skip(done));
@@ -112,34 +129,11 @@ internal sealed partial class IndexAudit(DeclaredRules own, [SiloClock] TimeProv
         return hasMoved;
     }
 
-    /// <summary>Compares some states. One that this build cannot read or select keeps its entries.</summary>
-    /// <returns>The keys of those that differ, and the key at which to go on; null after the last state.</returns>
-    private (List<byte[]> Differing, int Compared, byte[]? Next) Compare(
-        RaftGroup group, IndexHeader header, DeclaredIndex declared, ReadOnlyMemory<byte> from)
+    private (List<byte[]> Differing, int Compared, byte[]? Next) Compare(RaftGroup group, DeclaredIndex declared, ReadOnlyMemory<byte> from)
     {
         using var pin = group.Pin();
-        var (source, index, began) = (header.Source, pin.Table(TableName), time.GetTimestamp());
-        var (differing, keyBytes, compared, passed) = (new List<byte[]>(), 0, 0, 0);
-        foreach (var (key, record) in pin.Table(source.Layout.Table).ScanRange(from, RecordRange.Prefix(source.Prefix).End))
-        {
-            if (passed++ > 0 && (passed > StepRecords || keyBytes >= group.Settings.MaxCommandBytes / 4
-                || time.GetElapsedTime(began) >= MaxStepTime))
-                return (differing, compared, key.ToArray());
-            if (!source.IsState(key.Span))
-                continue;
-            var selection = new SelectedRecord(key, record).Select(declared);
-            if (selection.IsPending)
-                return (differing, compared, key.ToArray());
-            compared++;
-            var stored = index.TryGet(header.Keys.Reverse(key.Span), out var reverse) ? Selection.Decode(reverse.Value) : [];
-            if (selection.Problem is not null || selection.Keys.SequenceEqual(stored, ByteKeyComparer.Instance)
-                || index.TryGet(header.Keys.Skipped(key.Span), out _))
-                continue;
-            differing.Add(key.ToArray());
-            keyBytes += key.Length;
-        }
-
-        return (differing, compared, null);
+        var comparison = new IndexComparison(declared, StepRecords, time) { MaxKeyBytes = group.Settings.MaxCommandBytes / 4 };
+        return comparison.Run(pin.Table(declared.State.Source.Layout.Table), pin.Table(TableName), from);
     }
 
     [LoggerMessage(Level = LogLevel.Warning, Message =

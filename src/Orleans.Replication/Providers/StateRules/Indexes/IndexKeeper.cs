@@ -176,7 +176,7 @@ internal sealed partial class IndexKeeper(
             var states = group.GetReader(sample.Table);
             var rows = page.Where(one => header.Source.IsRow(one.Key) && places.FindObstacle(header.Source) is null);
             await Task.WhenAll(rows.Select(row => declared.State.Access.PlaceAsync(row.Key, run.Ended))).ConfigureAwait(false);
-            var repaired = page.Where(one => one.Problem == Selection.Deferred.Problem
+            var repaired = page.Where(one => !RepairMark.Is(one.Key, header.Source)).Where(one => one.Problem == Selection.Deferred.Problem
                 || SelectedRecord.In(states, one.Key).Select(declared).Problem is null).Select(one => one.Key).ToList();
             for (var done = 0; done < repaired.Count;)
             {

@@ -1,0 +1,42 @@
+using Orleans.Replication.Raft.Model;
+
+namespace Orleans.Replication.Model;
+
+/// <summary>
+/// How the refusal of a unique index travels. A leader's answer has a code and one text, so the text is <c>index: sentence</c>.
+/// The answer of a silo to a client has a field for the index.
+/// </summary>
+internal static class DuplicateRefusal
+{
+    /// <summary>Processes of release 0.8.0 send and look for this text, followed by the index and a quote: do not change it.</summary>
+    private const string Text = "Another state has this key of the unique index '";
+
+    /// <summary>No name of an index has it.</summary>
+    private const string Separator = ": ";
+
+    public static CommandRefusal Of(string index, string? advice) =>
+        new($"{index}{Separator}{Text}{index}'. {advice}".TrimEnd(), (int)RefusalCode.Duplicate);
+
+    /// <summary>Creates the exception for a command that the leader has refused.</summary>
+    public static ReplicationException ToError(Raft.CommandFailedException failed) =>
+        failed.Code == (int)RefusalCode.Duplicate && failed.Reason.Split(Separator, 2) is [var index, var sentence]
+            ? ToError(failed.Message.Replace(failed.Reason, sentence, StringComparison.Ordinal), failed.Code, index)
+            : ToError(failed.Message, failed.Code, index: "");
+
+    /// <summary>Creates the exception for a rejected request, whatever its reason is.</summary>
+    /// <param name="index">Empty if the answer names none.</param>
+    public static ReplicationException ToError(string message, int code, string index) =>
+        (index.Length > 0 ? index : FindIndexIn(message, code)) is { } name
+            ? new DuplicateKeyException(message, name).WithCode((int)RefusalCode.Duplicate)
+            : new OperationRejectedException(message).WithCode(code);
+
+    /// <summary>For an answer that a silo of release 0.8.0 has made or passed on.</summary>
+    private static string? FindIndexIn(string message, int code)
+    {
+        // Without a code, the text must be the leader's own reason, and not a part of another error.
+        if (message.Split(Text, 2) is not [var before, var rest])
+            return null;
+        var isReason = before.Split("' could not run the command. ") is [_, ""];
+        return isReason || code == (int)RefusalCode.Duplicate ? rest.Split('\'')[0] : null;
+    }
+}
