@@ -81,7 +81,9 @@ internal static class DuplicateKeys
         }
         catch (AdminException error)
         {
-            note($"The states are written, but the unique indexes could not be checked. {error.Message} "
+            // That sentence is only about the request of the check.
+            var reason = error.Message.Replace(" Nothing was written.", "", StringComparison.Ordinal);
+            note($"The states are written, but the unique indexes could not be checked. {reason} "
                 + "Check each of them later with: orleans-replication indexes duplicates INDEX");
             return false;
         }

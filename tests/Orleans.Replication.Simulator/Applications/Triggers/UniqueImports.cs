@@ -129,6 +129,7 @@ internal sealed class UniqueImports(SenderCluster it, string type)
         var reply = await test.RunAsync($"import {await test.WriteAsync("1=x")}");
 
         sim.Require(reply.ExitCode == 1 && reply.Says("The states are written, but the unique indexes could not be checked"), $"{reply}");
+        sim.Require(!reply.Says("Nothing was written"), $"{reply}");
 
         static void FailSurvey(ISiloBuilder silo) => silo.Services.AddSingleton<IRuleAdministration, UnavailableRules>();
     }
@@ -222,6 +223,6 @@ internal sealed class UniqueImports(SenderCluster it, string type)
     private sealed class UnavailableRules : IRuleAdministration
     {
         public Task<RulesReply> AnswerAsync(RulesRequest request, CancellationToken cancellationToken) =>
-            throw new ReplicationUnavailableException("No answer.");
+            throw new ReplicationUnavailableException("No answer. Nothing was written.");
     }
 }
