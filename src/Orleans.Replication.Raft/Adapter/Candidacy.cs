@@ -94,7 +94,10 @@ internal sealed class Candidacy(EngineContext engine, MemberSet members) : ICand
     {
         if (engine.Health.Fault is not null)
             return;
-        if (IsVoterOf(engine.Log.Configuration))
+        var isVoter = IsVoterOf(engine.Log.Configuration);
+        if (isVoter && engine.Elections.OnVoter())
+            _cluster.DrawElectionTimeout();
+        if (isVoter)
             await _cluster.RevertToNormalModeAsync(cancellationToken).ConfigureAwait(false);
         else
             await _cluster.EnableStandbyModeAsync(cancellationToken).ConfigureAwait(false);

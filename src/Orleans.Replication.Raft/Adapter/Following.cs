@@ -165,7 +165,7 @@ internal sealed partial class Following(EngineContext engine, MemberSet members,
 
         // The heartbeats of a learner share the channel of its entries, so they also wait for its disk.
         var disk = engine.Role == RaftRole.Learner ? _log.FlushTime : TimeSpan.Zero;
-        return engine.Elections.OnLeader(ElectionPace.Reported(heartbeat.RoundTripTicks) + disk)
+        return engine.Elections.OnLeader(ElectionPace.Reported(heartbeat.RoundTripTicks), disk)
             ? candidacy.UpdateTimerAsync(engine.Stopping)
             : Task.CompletedTask;
     }

@@ -12,6 +12,7 @@ internal sealed class Elections(RaftGroupOptions options, TimeProvider clock)
     private VoteRound? _round;
     private VoteRound? _votes;
     private bool _isCandidate;
+    private bool _hasDiskAllowance;
 
     /// <summary>The range that the engine's timer was last started with, for a leader; null if it may have another one.</summary>
     private (TimeSpan Min, TimeSpan Max)? _following = (options.MinElectionTimeout, options.MaxElectionTimeout);
@@ -71,15 +72,29 @@ internal sealed class Elections(RaftGroupOptions options, TimeProvider clock)
     }
 
     /// <summary>Called with each heartbeat of a leader. Returns true if the election timer needs another length.</summary>
-    public bool OnLeader(TimeSpan roundTrip)
+    /// <param name="roundTrip">The leader's report.</param>
+    /// <param name="disk">How long the heartbeats of a learner may wait for its disk.</param>
+    public bool OnLeader(TimeSpan roundTrip, TimeSpan disk = default)
     {
         lock (_gate)
         {
-            _pace.OnLeader(RoundTrip = roundTrip);
+            RoundTrip = roundTrip;
+            _hasDiskAllowance = disk > TimeSpan.Zero;
+            _pace.OnLeader(roundTrip + disk);
             var before = _following;
             (_following, _votes) = (_pace.Range(Now), null);
             return _following != before;
         }
+    }
+
+    /// <summary>
+    /// Called before this member follows as a voter. It drops the time that it had as a learner for its disk, because the leader
+    /// may be lost before the next heartbeat. Returns true if the election timer needs another length.
+    /// </summary>
+    public bool OnVoter()
+    {
+        lock (_gate)
+            return _hasDiskAllowance && OnLeader(RoundTrip);
     }
 
     /// <summary>Lets this member stay back. Returns false if it did so already.</summary>

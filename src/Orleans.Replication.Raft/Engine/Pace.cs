@@ -10,7 +10,10 @@ internal sealed class PeerPace(RaftGroupOptions options)
     private (TimeSpan Last, TimeSpan Before)? _roundTrips;
     private int _doublings;
 
-    /// <summary>The shorter of the last two round trips. So one pause changes nothing.</summary>
+    /// <summary>
+    /// The shorter of the last two round trips. So one pause changes nothing. The first one may contain a pause too, so it counts as
+    /// <see cref="RaftOptions.MaxElectionTimeout"/> at most, until there is a second.
+    /// </summary>
     public TimeSpan RoundTrip => _roundTrips is var (last, before) ? (last < before ? last : before) : default;
 
     /// <summary>How long the peer's recent flushes took, by its own report.</summary>
@@ -45,7 +48,7 @@ internal sealed class PeerPace(RaftGroupOptions options)
     {
         (Flush, Writing) = (ElectionPace.Reported(flushTicks), ElectionPace.Reported(writingTicks));
         if (roundTrip is { } measured)
-            (_roundTrips, _doublings) = ((measured, _roundTrips?.Last ?? measured), 0);
+            (_roundTrips, _doublings) = ((measured, _roundTrips?.Last ?? options.MaxElectionTimeout), 0);
     }
 }
 

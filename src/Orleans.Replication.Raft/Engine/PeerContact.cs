@@ -11,6 +11,9 @@ internal sealed class PeerContact(RaftGroupOptions options, TimeProvider clock)
     private readonly PeerPace _pace = new(options);
     private long? _answeredAt;
 
+    /// <summary>When the last round trip that counts has ended.</summary>
+    private long? _measuredAt;
+
     /// <summary>The last shared heartbeat that the member has accepted. Its repetitions are answers too.</summary>
     private HeartbeatSeries? _series;
 
@@ -64,7 +67,12 @@ internal sealed class PeerContact(RaftGroupOptions options, TimeProvider clock)
         lock (_gate)
         {
             Record(response);
-            _pace.OnAnswer(roundTrip, response.FlushTicks, response.WritingTicks);
+
+            // Round trips that overlap may contain the same pause, so only the first of them counts.
+            var counted = _measuredAt is { } last && roundTrip > clock.GetElapsedTime(last) ? null : roundTrip;
+            if (counted is not null)
+                _measuredAt = clock.GetTimestamp();
+            _pace.OnAnswer(counted, response.FlushTicks, response.WritingTicks);
             if (request.Append is not null)
                 _disk = (response.LowDisk, response.FilledDisk, response.UsedReserve);
         }

@@ -35,6 +35,26 @@ public sealed class SlowWorldTests
     }
 
     [Fact]
+    public void One_pause_is_not_taken_for_a_far_link()
+    {
+        var time = new FakeTimeProvider();
+        var contact = new PeerContact(Options, time);
+        var pause = 11 * Second;
+
+        time.Advance(pause);
+        contact.OnAnswer(new(), new(), pause);
+        Assert.Equal(Options.MaxElectionTimeout, contact.Measure(pace => pace.RoundTrip));
+
+        // This request was under way at the same time.
+        contact.OnAnswer(new(), new(), pause);
+        Assert.Equal(Options.MaxElectionTimeout, contact.Measure(pace => pace.RoundTrip));
+
+        time.Advance(pause);
+        contact.OnAnswer(new(), new(), pause);
+        Assert.Equal(pause, contact.Measure(pace => pace.RoundTrip));
+    }
+
+    [Fact]
     public void A_leader_gives_way_only_if_other_voters_could_do_better()
     {
         FollowerFact fast = new(default, false, true), slow = new(2 * Second, false, true), stalled = new(default, true, false);
