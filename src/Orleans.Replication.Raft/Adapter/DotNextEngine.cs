@@ -268,6 +268,8 @@ internal sealed partial class DotNextEngine : IConsensusEngine, ILogOwner
     public TimeSpan SilenceOf(string id) =>
         Leadership is not { } leadership || HasHeardFrom(id) ? default : Context.Silence.Of(leadership.Term, id);
 
+    public TimeSpan? ReportedSilenceOf(string id) => Context.Silence.Known is { } known ? new(known.Ticks.GetValueOrDefault(id)) : null;
+
     public long? MatchIndexOf(string id) => Leadership is { } leadership && id != Context.LocalId
         ? _members.Find(id)?.Progress.FlushedIndexIn(leadership.Term)
         : null;

@@ -206,6 +206,9 @@ internal interface IConsensusEngine : IAsyncDisposable
     /// <summary>On the leader: how long a member has not answered this leader and the leaders before it. Zero on a follower.</summary>
     TimeSpan SilenceOf(string id);
 
+    /// <summary>On any member: the silence that a leader has last reported. Null if no leader was heard since the start.</summary>
+    TimeSpan? ReportedSilenceOf(string id);
+
     /// <summary>The time limit for a request to a peer: <see cref="RaftOptions.AppendTimeout"/> and the measured delays.</summary>
     TimeSpan RequestTimeout { get; }
 

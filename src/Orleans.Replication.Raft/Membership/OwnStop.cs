@@ -10,20 +10,13 @@ namespace Orleans.Replication.Raft.Membership;
 /// Announces the stop of this process to all peers (<see cref="StopNotices"/>), and waits while its vote has to move (SAFETY 39).
 /// </summary>
 internal sealed class OwnStop(
-    RaftGroupOptions options, string localId, IConsensusEngine engine, GroupPeers peers, StopNotices notices, Autopilot autopilot,
-    TimeProvider time)
+    RaftGroupOptions options, string localId, IConsensusEngine engine, GroupPeers peers, StopNotices notices, TimeProvider time)
 {
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(200);
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(50);
 
-    /// <summary>The peers that have answered their last notice.</summary>
-    private readonly ConcurrentDictionary<string, GroupResponse> _answers = new();
-
-    /// <summary>The peers whose last notice has failed.</summary>
-    private readonly ConcurrentDictionary<string, bool> _absent = new();
-
-    /// <summary>The last answer of a leader.</summary>
-    private volatile LeaderAnswer? _leader;
+    /// <summary>The peers that have answered their last notice, and whether they stop too.</summary>
+    private readonly ConcurrentDictionary<string, bool> _answers = new();
 
     private bool IsDisposable => options.Process?.IsDisposable == true;
 
@@ -57,61 +50,55 @@ internal sealed class OwnStop(
         }
     }
 
-    /// <summary>Waits while this member votes, and votes can still move. Returns at once in a group without learners.</summary>
+    /// <summary>
+    /// Waits while <see cref="MembershipPolicy.MustWait"/> is true. Silence of the others never ends the wait: a paused spare or a
+    /// lost majority may be back in a few seconds. Returns at once in a group without learners.
+    /// </summary>
     public async Task WaitAsync(CancellationToken cancellationToken)
     {
-        var began = time.GetTimestamp();
-        var notDueAt = began;
-        while (MayLoseVote(engine.Configuration.Configuration))
+        // The next leader may drop a change that is not committed.
+        while (engine.Role != RaftRole.Removed && engine.Configuration.Configuration.IsVoter(localId)
+            && (MustWait(engine.Configuration.Configuration) || MustWait(engine.CommittedConfiguration.Configuration)))
         {
-            notices.Note(localId, IsDisposable);
-            if (engine.Leadership is not null)
-                _leader = new(autopilot.MovesVotes, time.GetTimestamp());
-            var leader = _leader;
-
-            // The leader needs some time to notice that a voter was killed, and the killed one may have been the leader.
-            if (IsHandoverDue(engine.Configuration.Configuration))
-            {
-                if (leader is { MovesVotes: false } && time.GetElapsedTime(notDueAt) > notices.Patience)
-                    return;
-            }
-            else
-            {
-                notDueAt = time.GetTimestamp();
-                if (leader is { MovesVotes: false } || time.GetElapsedTime(leader?.At ?? began) > notices.Patience)
-                    return;
-                if (HasLostMajority(engine.Configuration.Configuration))
-                    return;
-            }
-
             await Task.Delay(PollInterval, time, cancellationToken).ConfigureAwait(false);
         }
     }
 
     /// <summary>True if the voters that answer this member's notices, and have sent none, are a majority.</summary>
-    public bool HasStayingMajority(GroupConfiguration members) => members.Voters.Count(Stays) > members.Voters.Count / 2;
+    public bool HasStayingMajority(GroupConfiguration members) =>
+        members.Voters.Count(voter => DescribeVoter(voter).Stays) > members.Voters.Count / 2;
 
-    private bool MayLoseVote(GroupConfiguration members) => options is { AutoAdmit: true, ReplaceDeadVoters: true }
-        && engine.Role != RaftRole.Removed && members.IsVoter(localId)
-        && (members.Voters.Count > options.MaxVoters || members.Members.Any(IsSpare));
+    /// <summary>True if the voters without a notice are a majority, whether they answer or not.</summary>
+    public bool MayHaveStayingMajority(GroupConfiguration members) =>
+        members.Voters.Count(voter => !Stops(voter.Id)) > members.Voters.Count / 2;
 
-    /// <summary>True if the answers to this member's notices show that a vote must move, and can move.</summary>
-    private bool IsHandoverDue(GroupConfiguration members)
+    private bool MustWait(GroupConfiguration members) => MembershipPolicy.MustWait(Describe(members), localId);
+
+    /// <summary>The facts as this member sees them. The leader needs some time to notice a killed voter, and may be that one.</summary>
+    private MembershipFacts Describe(GroupConfiguration members) => new()
     {
-        var isNeeded = IsDisposable || (options.MaxVoters > 1 && !HasStayingMajority(members));
-        var running = members.Voters.Count(voter => voter.Id == localId || _answers.ContainsKey(voter.Id));
-        return isNeeded && running > members.Voters.Count / 2
-            && (members.Voters.Count > options.MaxVoters || members.Members.Any(member => IsSpare(member) && Stays(member)));
-    }
+        Voters = [.. members.Voters.Select(DescribeVoter)],
+        Learners = [.. members.Members.Where(member => member.Role == RaftMemberRole.Learner).Select(DescribeLearner)],
+        AutoAdmit = options.AutoAdmit,
+        ReplaceDeadVoters = options.ReplaceDeadVoters,
+        MaxVoters = options.MaxVoters,
+    };
 
-    /// <summary>Then no leader can answer, and no vote can move.</summary>
-    private bool HasLostMajority(GroupConfiguration members) =>
-        members.Voters.Count(voter => !_absent.ContainsKey(voter.Id)) <= members.Voters.Count / 2;
+    private VoterFact DescribeVoter(RaftMember voter) => new(voter.Id, voter.Id == localId || _answers.ContainsKey(voter.Id), IsDead: false)
+    {
+        Stops = Stops(voter.Id),
+        IsDisposable = voter.Id == localId && IsDisposable,
+    };
 
-    private bool IsSpare(RaftMember member) =>
-        member.Role == RaftMemberRole.Learner && options.IsStandby?.Invoke(member.Id) != true;
+    /// <summary>A dead learner stays a member. It must not delay each stop of all members whose disks stay.</summary>
+    private LearnerFact DescribeLearner(RaftMember learner) => new(learner.Id, IsReady: false)
+    {
+        MayStay = options.IsStandby?.Invoke(learner.Id) != true && !Stops(learner.Id) && (IsDisposable || MayRun(learner.Id)),
+    };
 
-    private bool Stays(RaftMember member) => _answers.TryGetValue(member.Id, out var answer) && !answer.Stopping;
+    private bool MayRun(string id) => _answers.ContainsKey(id) || engine.ReportedSilenceOf(id) < options.DeadVoterGracePeriod;
+
+    private bool Stops(string id) => id == localId || (_answers.TryGetValue(id, out var stops) ? stops : notices.HasAnnounced(id));
 
     private async Task NotifyAsync(string id, GroupChannel channel, CancellationToken cancellationToken)
     {
@@ -121,10 +108,7 @@ internal sealed class OwnStop(
             var response = await channel.CallAsync(request, engine.RequestTimeout, cancellationToken).ConfigureAwait(false);
             if (response.Answer == Answer.Ok)
             {
-                _answers[id] = response;
-                _absent.TryRemove(id, out _);
-                if (response.Leader == id)
-                    _leader = new(response.MovesVotes, time.GetTimestamp());
+                _answers[id] = response.Stopping;
                 return;
             }
         }
@@ -134,8 +118,5 @@ internal sealed class OwnStop(
         }
 
         _answers.TryRemove(id, out _);
-        _absent[id] = true;
     }
-
-    private sealed record LeaderAnswer(bool MovesVotes, long At);
 }

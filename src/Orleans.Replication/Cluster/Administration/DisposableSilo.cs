@@ -20,6 +20,9 @@ internal sealed partial class DisposableSilo(
 {
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(50);
 
+    /// <summary>The least time for the removal. It does not depend on the host's limit, which one open web request can use up.</summary>
+    private static readonly TimeSpan RemovalTime = TimeSpan.FromSeconds(5);
+
     private readonly ILogger _logger = loggers.CreateLogger(LogCategories.ReplicationHost);
 
     /// <summary>The last log entry of each group; null unless this silo has left.</summary>
@@ -41,7 +44,7 @@ internal sealed partial class DisposableSilo(
     }
 
     /// <summary>Removes this silo, unless it still has a vote or a shard. Call this after the handover of the votes.</summary>
-    public async Task LeaveAsync(CancellationToken cancellationToken)
+    public async Task LeaveAsync()
     {
         var cluster = host.GetGroup(ReplicationGroups.Default);
         var groups = host.Groups.Where(group => !sets.IsShard(group.Name)).OrderBy(group => group == cluster).ToList();
@@ -53,9 +56,8 @@ internal sealed partial class DisposableSilo(
                 return;
             }
 
-            using var timeout = lifetime.LimitStep();
-            using var either = CancellationTokenSource.CreateLinkedTokenSource(timeout.Token, cancellationToken);
-            if (await TryLeaveAsync(groups.FindAll(group => group.IsMember(host.PeerId)), either.Token).ConfigureAwait(false))
+            using var timeout = lifetime.LimitStep(least: RemovalTime);
+            if (await TryLeaveAsync(groups.FindAll(group => group.IsMember(host.PeerId)), timeout.Token).ConfigureAwait(false))
                 LogLeft();
             else
                 LogStaysMember("no majority that stays has confirmed its removal", host.PeerId);
@@ -117,14 +119,13 @@ internal sealed partial class DisposableSilo(
         while (groups.FindAll(group => !IsRemoved(group)) is [var next, ..] remaining
             && !giveUp.IsCancellationRequested && time.GetElapsedTime(goodAt) < patience)
         {
-            // Other silos leave at the same time, and each group takes one change at a time. So this retries.
-            if (remaining.TrueForAll(group => group.Role == RaftRole.Removed || group.HasStayingMajority))
-            {
+            // Only notices end the attempts early. A silent voter may be back in a moment.
+            if (remaining.TrueForAll(group => group.Role == RaftRole.Removed || group.MayHaveStayingMajority))
                 goodAt = time.GetTimestamp();
-                if (removal.IsCompleted)
-                    removal = TryRemoveAsync(next, giveUp.Token);
-            }
 
+            // Other silos leave at the same time, and each group takes one change at a time. So this retries.
+            if (removal.IsCompleted && remaining.TrueForAll(group => group.Role == RaftRole.Removed || group.HasStayingMajority))
+                removal = TryRemoveAsync(next, giveUp.Token);
             await Task.Delay(Interval, time, CancellationToken.None).ConfigureAwait(false);
         }
 

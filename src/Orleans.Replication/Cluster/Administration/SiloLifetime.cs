@@ -75,25 +75,25 @@ internal sealed partial class SiloLifetime(
         lifecycle.Subscribe(nameof(SiloLifetime), ServiceLifecycleStage.Last, CompleteAsync, AnnounceAsync);
     }
 
-    /// <summary>
-    /// Limits a last step of the stop: to the rest of <see cref="RaftReplicationOptions.PeerShutdownTimeout"/>, at least a
-    /// quarter.
-    /// </summary>
-    public CancellationTokenSource LimitStep()
+    /// <summary>Limits a last step of the stop to the rest of <see cref="RaftReplicationOptions.PeerShutdownTimeout"/>.</summary>
+    /// <param name="least">The time that the step gets in any case.</param>
+    public CancellationTokenSource LimitStep(TimeSpan least)
     {
         var limit = options.Value.PeerShutdownTimeout;
         var rest = limit - (StoppingFor ?? limit);
-        return new(rest > limit / 4 ? rest : limit / 4, time);
+        return new(rest > least ? rest : least, time);
     }
 
     /// <summary>Call this when Orleans has stopped. Waits while the leaders move votes to silos that stay.</summary>
+    /// <param name="cancellationToken">The host's limit. A disposable silo ignores it, because its vote would be lost for good.</param>
     public async Task HandOverAsync(CancellationToken cancellationToken)
     {
         _hasOrleansEnded = true;
-        if (!_stopping.IsCancellationRequested || cancellationToken.IsCancellationRequested)
+        var hostLimit = IsDisposable ? CancellationToken.None : cancellationToken;
+        if (!_stopping.IsCancellationRequested || hostLimit.IsCancellationRequested)
             return;
-        using var timeout = LimitStep();
-        using var either = CancellationTokenSource.CreateLinkedTokenSource(timeout.Token, cancellationToken);
+        using var timeout = LimitStep(least: options.Value.PeerShutdownTimeout / 4);
+        using var either = CancellationTokenSource.CreateLinkedTokenSource(timeout.Token, hostLimit);
         try
         {
             await Task.WhenAll(host.Groups.Select(group => group.WaitForHandoverAsync(either.Token))).ConfigureAwait(false);

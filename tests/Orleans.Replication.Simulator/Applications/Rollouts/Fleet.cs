@@ -26,7 +26,8 @@ internal sealed class Fleet
         _configure = configure;
         Deployment = new(sim, settings with { Silos = 0 });
         Terminal = new(Deployment);
-        VoteMoves.Current = new(this);
+        Moves = new(this);
+        VoteMoves.Current = Moves;
         sim.Reporters.Add(Describe);
     }
 
@@ -39,6 +40,8 @@ internal sealed class Fleet
     public Deployment Deployment { get; }
 
     public Terminal Terminal { get; }
+
+    public VoteMoves Moves { get; }
 
     /// <summary>The silos whose disks exist, the oldest first.</summary>
     public IReadOnlyList<Pod> Pods => _pods;

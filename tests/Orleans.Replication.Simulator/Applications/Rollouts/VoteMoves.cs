@@ -13,6 +13,8 @@ internal sealed class VoteMoves(Fleet fleet)
     public const string NoVoteAfterNotice = "SAFETY 39: a silo whose notice the leader has gets no vote";
     public const string NoVoteBeforeStart = "SAFETY 39: a silo gets no vote before its start has passed";
 
+    private readonly List<(bool IsPromotion, TaskCompletionSource<Pod> Found)> _waiting = [];
+
     /// <summary>The instance that the hook reports to; null in other worlds.</summary>
     public static VoteMoves? Current { get; set; }
 
@@ -21,8 +23,23 @@ internal sealed class VoteMoves(Fleet fleet)
     public static void Install() => new Harmony("vote moves").Patch(
         AccessTools.Method(typeof(DotNextEngine), nameof(DotNextEngine.ChangeConfigurationAsync)), new HarmonyMethod(OnChange));
 
+    /// <summary>Completes when a leader has appended the next promotion or demotion, with the silo that it changes.</summary>
+    public Task<Pod> NextAsync(bool isPromotion)
+    {
+        var found = new TaskCompletionSource<Pod>();
+        _waiting.Add((isPromotion, found));
+        return found.Task;
+    }
+
     private static void OnChange(DotNextEngine __instance, GroupConfiguration next, LoggedConfiguration instead) =>
         Current?.Check(__instance.Context, instead.Configuration, next);
+
+    private void Report(Pod pod, bool isPromotion)
+    {
+        foreach (var (_, found) in _waiting.Where(one => one.IsPromotion == isPromotion))
+            Sim.Scheduler.After(TimeSpan.Zero, Sim.Scheduler.Outside, () => found.SetResult(pod));
+        _waiting.RemoveAll(one => one.IsPromotion == isPromotion);
+    }
 
     private void Check(EngineContext leader, GroupConfiguration before, GroupConfiguration next)
     {
@@ -30,6 +47,7 @@ internal sealed class VoteMoves(Fleet fleet)
         foreach (var pod in fleet.Pods.Where(pod => before.IsVoter(pod.Id) != next.IsVoter(pod.Id)))
         {
             Sim.Count(next.IsVoter(pod.Id) ? "promotions" : "demotions");
+            Report(pod, isPromotion: next.IsVoter(pod.Id));
             if (!next.IsVoter(pod.Id))
             {
                 if (pod.Node.IsStopping && next.Voters.Count < fleet.Voters)
