@@ -3,10 +3,14 @@ namespace Orleans.Replication.Simulator.Applications;
 /// <summary>
 /// An orchestrator replaces silos and their disks by a random plan, and waits only for readiness. A stop comes beside a ready
 /// spare, and a kill only while the other running voters are a majority. Then the last silos must serve all acknowledged writes.
-/// An outage breaks these rules. It may halt the cluster, but its disks return.
+/// That also holds if silos are silent for some seconds during a handover. An outage or a long stall breaks these rules. It may halt
+/// the cluster, but its disks return.
 /// </summary>
 internal sealed class OrchestratorWorld(Fleet fleet, OrchestratorWorld.Disks disks)
 {
+    /// <summary>For an election between running voters, with the time to connect again.</summary>
+    private static readonly TimeSpan ElectionLimit = Seconds(15);
+
     private readonly List<Task> _stops = [];
 
     /// <summary>The silos that were asked to stop, or are about to be.</summary>
@@ -53,12 +57,20 @@ internal sealed class OrchestratorWorld(Fleet fleet, OrchestratorWorld.Disks dis
         await Task.WhenAll(_stops);
         await fleet.RequireReadyAsync(fleet.Pods);
         await fleet.RequireDataAsync();
+        if (!await Sim.UntilAsync(Seconds(60), () => Fleet.Groups.All(HasNoSurplusVoter)))
+            Sim.Fail(Rules.Progress, "An even number of voters remains above the setting.");
     }
+
+    private bool HasNoSurplusVoter(string group) =>
+        fleet.MembersOf(group).Count(member => member.Role == RaftMemberRole.Voter) is var count and > 0
+        && (count <= fleet.Voters || count % 2 == 1);
 
     private Act[] Acts() =>
     [
         new("surge", 5, () => ReplaceAsync(Sim.Dice.Next(1, fleet.Voters + 1), kills: false)),
         new("surge with a kill", 3, () => ReplaceAsync(Sim.Dice.Next(1, 4), kills: true)),
+        new("surge with a stall", 4, ReplaceWithStallAsync),
+        new("stop with a long stall", 3, StopWithLongStallAsync),
         new("scale out and in", 2, ScaleAsync),
         new("a build that never gets ready", 2, FailAsync),
         new("restart in place", 1, RestartAsync),
@@ -74,6 +86,64 @@ internal sealed class OrchestratorWorld(Fleet fleet, OrchestratorWorld.Disks dis
         var old = Serving.Take(count).ToList();
         await SurgeAsync(count);
         await EndAsync(old, kills);
+    }
+
+    /// <summary>The stall leaves the old silos half of their <c>PeerShutdownTimeout</c>.</summary>
+    private async Task ReplaceWithStallAsync()
+    {
+        var old = await PrepareHandoverAsync();
+        await Task.WhenAll(StallAsync(old, Seconds(Sim.Between(1.5, 8))), EndAsync(old, kills: false));
+        await Task.WhenAll(_stops);
+        await fleet.RequireReadyAsync(fleet.Pods);
+    }
+
+    private async Task StopWithLongStallAsync()
+    {
+        var old = await PrepareHandoverAsync();
+        await Task.WhenAll([StallAsync(old, Seconds(Sim.Between(8, 25))), .. old.Select(pod => pod.StopAsync())]);
+        await ReturnAsync(old);
+    }
+
+    /// <summary>Starts spares.</summary>
+    /// <returns>The silos to stop. Without disposable ones, they are enough to put the majority at stake.</returns>
+    private async Task<List<Pod>> PrepareHandoverAsync()
+    {
+        await Task.WhenAll(_stops);
+        var least = disks == Disks.AllDisposable ? 1 : (fleet.Voters / 2) + 1;
+        var old = Serving.Take(Sim.Dice.Next(least, fleet.Voters + 1)).ToList();
+        await SurgeAsync(old.Count);
+        return old;
+    }
+
+    /// <summary>Pauses or cuts off silos: at once, or just after a vote has moved. Then the running voters must elect a leader.</summary>
+    private async Task StallAsync(List<Pod> old, TimeSpan time)
+    {
+        var all = fleet.Pods.ToList();
+        List<Pod> moved = [Sim.Pick(all)];
+        List<Pod> leader = [fleet.FindLeader(ReplicationGroups.Default) ?? all[0]];
+        if (Sim.Chance(0.8))
+        {
+            var move = fleet.Moves.NextAsync(isPromotion: Sim.Chance(0.7));
+            if (await Task.WhenAny(move, Sim.Delay(Seconds(4))) == move)
+                moved = [await move];
+            await Sim.Delay(Ms(Sim.Pick(0, 1, 3, 30, 300) * Sim.Dice.NextDouble()));
+        }
+
+        List<Pod>[] choices = [moved, moved, leader, old, [.. all.Except(old)], [.. all.Where(_ => Sim.Chance(0.4))]];
+        await fleet.StallAsync(Sim.Pick(StallKind.Pause, StallKind.Pause, StallKind.Cut, StallKind.OneWayCut), Sim.Pick(choices), time);
+        foreach (var group in Fleet.Groups)
+        {
+            if (!await Sim.UntilAsync(ElectionLimit, () => fleet.FindLeader(group) is not null || !HasRunningMajority(group)))
+                Sim.Fail(Rules.Progress, $"A majority of {group} runs, but has elected nobody for {ElectionLimit}.");
+        }
+    }
+
+    /// <summary>True if the running voters are a majority in the log of each of them.</summary>
+    private bool HasRunningMajority(string group)
+    {
+        var running = fleet.Pods.Select(pod => pod.Replica(group)).OfType<RaftGroup>().Where(replica => replica.HasVote).ToList();
+        return running.Count > 0 && running.TrueForAll(replica =>
+            replica.KnownVoters.Count(voter => running.Exists(other => other.LocalId == voter.Id)) > replica.KnownVoters.Count / 2);
     }
 
     /// <summary>The orchestrator does not know who votes. So it may stop voters and spares together.</summary>
@@ -154,6 +224,12 @@ internal sealed class OrchestratorWorld(Fleet fleet, OrchestratorWorld.Disks dis
             await Task.WhenAny(stop, Sim.Delay(Sim.Chance(0.3) ? Ms(Sim.Between(100, 3000)) : Patience.Limit));
             pod.Kill();
         }));
+        await ReturnAsync(down);
+    }
+
+    /// <summary>Starts silos again on their disks.</summary>
+    private async Task ReturnAsync(List<Pod> down)
+    {
         down.ForEach(pod => pod.Start());
         if (!await Sim.UntilAsync(Patience.Limit, () => Fleet.Groups.All(group => fleet.FindLeader(group) is not null)))
             Sim.Fail(Rules.Progress, "All disks have returned, but a group has no leader.");
