@@ -72,6 +72,15 @@ internal static class TriggerCalls
     }
 
     [Scenario]
+    public static async Task New_work_does_not_wait_behind_many_calls_that_fail_at_once(Simulation sim)
+    {
+        var it = await StartWithLettersAsync(sim, 1500, Misbehaviour.Throws);
+        var good = await it.PostAsync(Grain(-1));
+        await sim.Delay(Seconds(1));
+        sim.Require(it.Mailbox.Received.Contains(good), "A new message waits behind pauses.");
+    }
+
+    [Scenario]
     public static async Task The_alarm_does_not_wait_for_the_end_of_a_long_sweep(Simulation sim)
     {
         var it = await StartWithLettersAsync(sim, 600, Misbehaviour.ThrowsLate);
