@@ -72,6 +72,10 @@ internal sealed class KnownMembers
             return;
         lock (_lock)
         {
+            // Rollouts with new disks replace all members, so the former ones must make room.
+            var surplus = _learned.Keys.Union(members.Keys).Count() - MaxLearned;
+            foreach (var former in _learned.Keys.Except(members.Keys).OrderBy(_latest.Contains).Take(surplus).ToList())
+                _learned.Remove(former);
             foreach (var (peer, addresses) in members)
             {
                 if (_learned.ContainsKey(peer) || _learned.Count < MaxLearned)
