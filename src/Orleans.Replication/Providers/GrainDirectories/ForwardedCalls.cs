@@ -10,11 +10,13 @@ using Orleans.Runtime;
 namespace Orleans.Replication.Providers.GrainDirectories;
 
 /// <summary>
-/// Keeps a stopping silo alive for a moment after its last grain has ended. The silo forwards the calls for these grains to
-/// other silos. But a caller knows only the silo to which it has sent a call, and fails the call when that silo is dead.
+/// Keeps a stopping silo alive after its last grain has ended, until its callers have their answers. The silo forwards the calls
+/// for these grains to other silos. But a caller knows only the silo to which it has sent a call, and fails the call when that
+/// silo is dead.
 /// </summary>
 /// <remarks>
 /// The silo waits only while another silo stays, and only if it was just called from outside or has forwarded a call.
+/// It waits for a fixed time first, because it cannot ask clients. Then it waits for the <see cref="CallingSilos"/>.
 /// If the application sets <see cref="SiloMessagingOptions.WaitForMessageToBeQueuedForOutboundTime"/>, Orleans waits instead.
 /// </remarks>
 /// <param name="services">For Orleans' services that depend on the call filters, and so cannot be injected.</param>
@@ -25,7 +27,7 @@ internal sealed class ForwardedCalls(
 {
     private const int AfterDeactivations = ServiceLifecycleStage.GrainDeactivation - 1;
 
-    /// <summary>The time for the answers. A call that is this long before the stop still shows that the silo is in use.</summary>
+    /// <summary>The fixed time. A call that is this long before the stop still shows that the silo is in use.</summary>
     private static readonly TimeSpan Wait = TimeSpan.FromSeconds(1);
 
     private static readonly TimeSpan Resolution = TimeSpan.FromMilliseconds(50);
@@ -41,7 +43,11 @@ internal sealed class ForwardedCalls(
     private TimeSpan _stopBeganAt;
     private ForwardCount? _forwards;
 
-    /// <summary>The end of the wait; zero for no wait.</summary>
+    /// <summary>When the host began to stop, in ticks. Its time limit also covers what stops before the silo, such as a web server.</summary>
+    private long _hostStoppedAt = long.MaxValue;
+    private CancellationTokenRegistration _hostStop;
+
+    /// <summary>The end of the fixed time; zero for no wait.</summary>
     private TimeSpan _end;
 
     private TimeSpan Now => time.GetElapsedTime(_origin);
@@ -54,8 +60,11 @@ internal sealed class ForwardedCalls(
         if (messaging.Value.WaitForMessageToBeQueuedForOutboundTime != TimeSpan.Zero)
             return;
 
+        var stopping = services.GetService<IHostApplicationLifetime>()?.ApplicationStopping ?? CancellationToken.None;
+        _hostStop = stopping.Register(() => Volatile.Write(ref _hostStoppedAt, Now.Ticks));
+
         // The wait has two stages, because Orleans logs a warning for a stage that takes a second.
-        lifecycle.Subscribe(nameof(ForwardedCalls), AfterDeactivations - 1, FindOwnClientAsync, token => WaitUntilAsync(_end, token));
+        lifecycle.Subscribe(nameof(ForwardedCalls), AfterDeactivations - 1, FindOwnClientAsync, EndWaitAsync);
         lifecycle.Subscribe(nameof(ForwardedCalls), AfterDeactivations, static _ => Task.CompletedTask, BeginWaitAsync);
         lifecycle.Subscribe(nameof(ForwardedCalls), ServiceLifecycleStage.Last, static _ => Task.CompletedTask, BeginStopAsync);
     }
@@ -68,7 +77,11 @@ internal sealed class ForwardedCalls(
             Volatile.Write(ref _calledAt, now.Ticks);
     }
 
-    public void Dispose() => _forwards?.Dispose();
+    public void Dispose()
+    {
+        _hostStop.Dispose();
+        _forwards?.Dispose();
+    }
 
     private bool IsOutside(GrainId? caller)
     {
@@ -100,14 +113,27 @@ internal sealed class ForwardedCalls(
         using var forwards = _forwards;
         if (forwards is not null && (CalledAt > _stopBeganAt - Wait || forwards.HasRisen()))
             _end = Now + FindLimit();
-        return WaitUntilAsync(_end - (Wait / 2), cancellationToken);
+        return WaitUntilAsync(_end - (Wait / 2), early: null, cancellationToken);
     }
 
-    private async Task WaitUntilAsync(TimeSpan end, CancellationToken cancellationToken)
+    private async Task EndWaitAsync(CancellationToken cancellationToken)
+    {
+        await WaitUntilAsync(_end, early: null, cancellationToken).ConfigureAwait(false);
+        if (_end == TimeSpan.Zero || cancellationToken.IsCancellationRequested)
+            return;
+        using var asking = new CancellationTokenSource();
+        var answers = services.GetRequiredService<CallingSilos>().WaitForAnswersAsync(asking.Token);
+        await WaitUntilAsync(Now + FindLimitOfAnswers(), answers, cancellationToken).ConfigureAwait(false);
+        await asking.CancelAsync().ConfigureAwait(false);
+        await answers.ConfigureAwait(false);
+    }
+
+    /// <param name="early">Ends the wait when it completes.</param>
+    private async Task WaitUntilAsync(TimeSpan end, Task? early, CancellationToken cancellationToken)
     {
         // The steps are counted too, because the clock of a test may stand still.
         var steps = (end - Now) / Resolution;
-        while (steps-- > 0 && Now < end && !cancellationToken.IsCancellationRequested
+        while (steps-- > 0 && Now < end && early is not { IsCompleted: true } && !cancellationToken.IsCancellationRequested
             && services.GetRequiredService<IClusterMembershipService>().CurrentSnapshot.Members.Values.Any(Stays))
         {
             await Task.Delay(Resolution, time, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
@@ -124,6 +150,18 @@ internal sealed class ForwardedCalls(
             return Wait;
         var share = (timeout - (Now - _stopBeganAt)) / 4;
         return share < Wait ? share : Wait;
+    }
+
+    /// <summary>Leaves a third of the host's remaining time to the rest of the stop. No caller waits longer than for a response.</summary>
+    private TimeSpan FindLimitOfAnswers()
+    {
+        var timeout = host.Value.ShutdownTimeout;
+        var response = messaging.Value.ResponseTimeout;
+        if (timeout == Timeout.InfiniteTimeSpan)
+            return response;
+        var began = TimeSpan.FromTicks(Math.Min(Volatile.Read(ref _hostStoppedAt), _stopBeganAt.Ticks));
+        var share = (timeout - (Now - began)) / 3 * 2;
+        return share < response ? share : response;
     }
 
     /// <summary>Reads Orleans' metric of forwarded calls. They pass no call filter on this silo.</summary>

@@ -36,6 +36,7 @@ internal static class LeaseHosting
         // A cache of the application wins. Without one, Orleans would create its own, and keep it to itself.
         services.TryAddSingleton(StoppingSiloCache.Create);
         services.TryAddSingleton<LocalActivations>();
+        CallingSilos.AddTo(services);
         services.AddSingleton<ForwardedCalls>();
         services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(provider => provider.GetRequiredService<ForwardedCalls>());
     }

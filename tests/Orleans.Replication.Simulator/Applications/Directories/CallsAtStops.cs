@@ -24,6 +24,13 @@ internal static class CallsAtStops
         WithShortHostTimeout,
     }
 
+    public enum Slowness
+    {
+        LongCall,
+        PausedHost,
+        PausedCaller,
+    }
+
     [Scenario]
     public static async Task A_rolling_restart_fails_no_call(Simulation sim)
     {
@@ -82,9 +89,59 @@ internal static class CallsAtStops
         await RequireCallAsync(silos[0], "left", Ms(700));
 
         await stop;
+    }
 
-        static void AddOwnCache(ISiloBuilder silo) => silo.Services.AddSingleton(
-            services => GrainDirectoryCacheFactory.CreateGrainDirectoryCache(services, new() { CacheSize = 1000 }));
+    /// <summary>
+    /// Saturated processors deliver a call late, and answer it late. Here, an old address and a pause do that. A call that
+    /// already waits for its grain would not show the fault: Orleans migrates it with the grain, and informs its caller.
+    /// </summary>
+    [Scenario]
+    public static async Task A_forwarded_call_may_take_many_seconds(Simulation sim, Slowness slowness)
+    {
+        var slow = WithSlowCalls(sim);
+        var silos = (await StartAsync(sim, slow with { More = slow.More + AddOwnCache })).Silos;
+        await RequireCallAsync(silos[0], "left", TimeSpan.Zero, host: silos[2]);
+        var stop = await BeginSlowStopAsync(silos[2]);
+        await sim.Delay(Seconds(1.8));
+
+        var forwarded = RequireCallAsync(silos[0], "left", slowness == Slowness.LongCall ? Seconds(15) : Seconds(4), host: silos[1]);
+        if (slowness != Slowness.LongCall)
+        {
+            await sim.Delay(Ms(500));
+            var paused = silos[slowness == Slowness.PausedHost ? 1 : 0].Machine.Process!;
+            paused.Pause();
+            await sim.Delay(Seconds(3));
+            paused.Resume();
+        }
+
+        await forwarded;
+        var answeredAt = sim.Now;
+        await stop;
+        sim.Require(sim.Now - answeredAt < Seconds(5), $"The stop has gone on for {sim.Now - answeredAt} after the answer.");
+    }
+
+    /// <summary>A web server has used half of the host's time before the silo begins to stop.</summary>
+    [Scenario]
+    public static async Task A_forwarded_call_leaves_time_for_the_rest_of_the_stop(Simulation sim)
+    {
+        var slow = WithSlowCalls(sim);
+        var silos = (await StartAsync(sim, slow with { More = slow.More + AddOwnCache + AddWebServer })).Silos;
+        var address = await AddressOfAsync(silos[2]);
+        var began = sim.Now;
+        var stop = silos[2].TryStopAsync(overtime: TimeSpan.Zero);
+        await sim.Delay(SlowServer.StopTime - Ms(200));
+        sim.Require(await TryCallAsync(silos[0], "left", TimeSpan.Zero, address) is null, "The call before the stop has failed.");
+        await sim.Delay(Ms(900));
+        var forwarded = TryCallAsync(silos[0], "left", Seconds(25));
+
+        var hasEnded = await stop;
+
+        var taken = sim.Now - began;
+        sim.Require(hasEnded && taken > Seconds(22) && taken < Seconds(29), $"The stop has taken {taken}.");
+        var error = await forwarded;
+        sim.Require(error is SiloUnavailableException, $"The caller has not learned that the silo is dead: {error}");
+
+        static void AddWebServer(ISiloBuilder silo) => silo.Services.AddHostedService<SlowServer>();
     }
 
     [Scenario]
@@ -127,7 +184,7 @@ internal static class CallsAtStops
     }
 
     /// <summary>A caller chooses how long its call takes.</summary>
-    private static Settings WithSlowCalls(Simulation sim) => ForAllGrains(sim) with
+    public static Settings WithSlowCalls(Simulation sim) => ForAllGrains(sim) with
     {
         More = silo => silo.AddIncomingGrainCallFilter(async call =>
         {
@@ -136,6 +193,9 @@ internal static class CallsAtStops
             await call.Invoke();
         }),
     };
+
+    private static void AddOwnCache(ISiloBuilder silo) => silo.Services.AddSingleton(
+        services => GrainDirectoryCacheFactory.CreateGrainDirectoryCache(services, new() { CacheSize = 1000 }));
 
     /// <summary>Returns 2 s before a call of the silo itself ends, which delays the last deactivation.</summary>
     private static async Task<Task> BeginSlowStopAsync(Node silo)
@@ -147,13 +207,13 @@ internal static class CallsAtStops
         return Task.WhenAll(busy, stop);
     }
 
-    private static async Task RequireCallAsync(Node caller, string key, TimeSpan duration, Node? host = null)
+    public static async Task RequireCallAsync(Node caller, string key, TimeSpan duration, Node? host = null)
     {
         var error = await TryCallAsync(caller, key, duration, host is null ? null : await AddressOfAsync(host));
         caller.Sim.Require(error is null, $"The call of grain {key} has failed: {error}");
     }
 
-    private static Task<Exception?> TryCallAsync(Node caller, string key, TimeSpan duration, SiloAddress? host = null) =>
+    public static Task<Exception?> TryCallAsync(Node caller, string key, TimeSpan duration, SiloAddress? host = null) =>
         caller.Deployment.TryCallAsync(
             services =>
             {
@@ -163,6 +223,15 @@ internal static class CallsAtStops
                 return services.GetRequiredService<IGrainFactory>().GetGrain<IOrdinary>(key).Read();
             },
             caller);
+
+    private sealed class SlowServer : IHostedService
+    {
+        public static readonly TimeSpan StopTime = Seconds(15);
+
+        public Task StartAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+
+        public Task StopAsync(CancellationToken cancellationToken) => Task.Delay(StopTime, cancellationToken);
+    }
 
     /// <summary>Measures the stages of a stop in which a silo deactivates its grains, and waits for forwarded calls.</summary>
     private sealed class DeactivationTimer(Simulation sim) : ILifecycleParticipant<ISiloLifecycle>
