@@ -23,6 +23,9 @@ internal static class TestSetup
 
         // Any value but zero replaces the wait of a stopping silo for the calls that it has forwarded.
         services.ConfigureFirst<SiloMessagingOptions>(options => options.WaitForMessageToBeQueuedForOutboundTime = TimeSpan.FromTicks(1));
+
+        // The same for its wait until clients have left its gateway.
+        services.ConfigureFirst<SiloMessagingOptions>(options => options.ClientGatewayShutdownNotificationTimeout = TimeSpan.FromTicks(1));
         services.Decorate<IHost>((_, host) => new TestSiloHost(host, group));
         services.Decorate<ISiloTransport>((provider, transport) =>
         {

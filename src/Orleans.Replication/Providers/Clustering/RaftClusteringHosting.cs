@@ -9,6 +9,7 @@ using Orleans.Messaging;
 using Orleans.Replication;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Internals;
 using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Model;
 using Orleans.Replication.Network.Rpc;
@@ -57,7 +58,10 @@ public static partial class RaftReplicationExtensions
         services.AddSingleton<ISiloPeers, SiloPeers>();
 
         // A factory, because GatewayService needs an IReplicationHost, and a silo without a replica has none. Without the factory, the validation of the container would fail.
-        services.AddSingleton<RpcService>(provider => ActivatorUtilities.CreateInstance<GatewayService>(provider));
+        services.AddSingleton(provider => ActivatorUtilities.CreateInstance<GatewayService>(provider));
+        services.AddSingleton<RpcService>(provider => provider.GetRequiredService<GatewayService>());
+        services.AddGrainService<GatewayListSource>();
+        GatewayStop.AddTo(services);
         services.AddSingleton<IMembershipTable>(provider => provider.GetRequiredService<RaftMembershipTable>());
         return builder;
     }
@@ -78,6 +82,10 @@ public static partial class RaftReplicationExtensions
     /// <see cref="RaftGatewayListOptions.AccessToken"/>, unless its seeds have peer ids and each silo enables
     /// <see cref="RaftClusteringOptions.ServeGateways"/>.
     /// </summary>
+    /// <remarks>
+    /// The client stays connected to all gateways, so that the stop of a silo fails no call. It refreshes their list each second,
+    /// unless the application sets <see cref="GatewayOptions.GatewayListRefreshPeriod"/>.
+    /// </remarks>
     /// <param name="builder">The client.</param>
     /// <param name="seedMultiaddrs">The silos to ask first; see <see cref="RaftGatewayListOptions.Seeds"/>.</param>
     public static IClientBuilder UseRaftClustering(this IClientBuilder builder, params string[] seedMultiaddrs)
@@ -107,6 +115,12 @@ public static partial class RaftReplicationExtensions
         services.AddTransient<IConfigurationValidator, RaftGatewayListOptionsValidator>();
         SiloTime.AddTo(services);
         services.AddSingleton<IGatewayListProvider, RaftGatewayListProvider>();
+        services.AddSingleton<GatewayRefresh>();
+        GatewayConnections.AddTo(services);
+
+        // First, so that the application's own period wins wherever it is set.
+        services.Insert(0, ServiceDescriptor.Singleton<IConfigureOptions<GatewayOptions>>(
+            provider => new ConfigureOptions<GatewayOptions>(options => RefreshEachSecond(options, provider))));
         return builder;
     }
 
@@ -120,6 +134,14 @@ public static partial class RaftReplicationExtensions
         builder.UseRaftClustering(seedMultiaddrs: []);
         configureOptions(builder.Services.AddOptions<RaftGatewayListOptions>());
         return builder;
+    }
+
+    /// <summary>Keeps a period that was set even earlier, and Orleans' own if each refresh would make a handshake.</summary>
+    private static void RefreshEachSecond(GatewayOptions options, IServiceProvider services)
+    {
+        var isUnchanged = options.GatewayListRefreshPeriod == new GatewayOptions().GatewayListRefreshPeriod;
+        if (isUnchanged && services.GetRequiredService<InternalParts>().Has(ClientGateways.Parts))
+            options.GatewayListRefreshPeriod = TimeSpan.FromSeconds(1);
     }
 
     /// <summary>A client writes its seeds and its token only once.</summary>

@@ -43,7 +43,7 @@ internal sealed class ForwardedCalls(
     private TimeSpan _stopBeganAt;
     private ForwardCount? _forwards;
 
-    /// <summary>When the host began to stop, in ticks. Its time limit also covers what stops before the silo, such as a web server.</summary>
+    /// <summary>When the host began to stop, in ticks. Its time limit also covers the stop of a web server.</summary>
     private long _hostStoppedAt = long.MaxValue;
     private CancellationTokenRegistration _hostStop;
 

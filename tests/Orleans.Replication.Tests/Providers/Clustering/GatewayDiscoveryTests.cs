@@ -8,6 +8,7 @@ using Orleans.Replication.Libp2p;
 using Orleans.Replication.Network.Rpc;
 using Orleans.Replication.Providers.Clustering.Gateways;
 using Orleans.Replication.Raft.Tests.Cluster;
+using Orleans.Replication.Tests.Architecture;
 using Orleans.Replication.Tests.Providers.Storage;
 using Orleans.Runtime;
 
@@ -41,6 +42,21 @@ public sealed class GatewayDiscoveryTests
             await WaitForGatewaysAsync(provider, cluster, 0, 1, 2);
         }
 
+        await CallAsync(client);
+    }
+
+    [Fact]
+    public async Task A_client_without_an_internal_part_of_Orleans_warns_and_keeps_the_period_of_Orleans()
+    {
+        await using var cluster = await SiloCluster.CreateAsync(1, Serving);
+        var missing = new MissingPart("ConnectionManager.GetConnection");
+
+        var client = await cluster.ConnectClientAsync(builder => missing.AddTo(builder.UseRaftClustering(cluster.Peer(0)).Services));
+
+        missing.AssertWarned();
+        var provider = client.ServiceProvider.GetRequiredService<IGatewayListProvider>();
+        Assert.Equal(new GatewayOptions().GatewayListRefreshPeriod, provider.MaxStaleness);
+        await WaitForGatewaysAsync(provider, cluster, 0);
         await CallAsync(client);
     }
 

@@ -70,6 +70,30 @@ public sealed class GatewayOptionsTests
     }
 
     [Fact]
+    public void The_gateways_are_refreshed_each_second()
+    {
+        using var host = Build(client => client.UseRaftClustering(Seed));
+
+        Assert.Equal(TimeSpan.FromSeconds(1), PeriodOf(host));
+    }
+
+    /// <summary>60 s is also the default of Orleans.</summary>
+    [Theory]
+    [InlineData(3)]
+    [InlineData(60)]
+    public void The_period_of_the_application_wins_wherever_it_is_set(int seconds)
+    {
+        var period = TimeSpan.FromSeconds(seconds);
+        using var before = Build(client => client.Configure<GatewayOptions>(SetPeriod).UseRaftClustering(Seed));
+        using var after = Build(client => client.UseRaftClustering(Seed).Configure<GatewayOptions>(SetPeriod));
+        using var configured = Build(client => client.UseRaftClustering(Seed), ("Orleans:Gateway:GatewayListRefreshPeriod", $"{period}"));
+
+        Assert.Equal([period, period, period], [PeriodOf(before), PeriodOf(after), PeriodOf(configured)]);
+
+        void SetPeriod(GatewayOptions options) => options.GatewayListRefreshPeriod = period;
+    }
+
+    [Fact]
     public void A_silo_serves_gateways_only_when_the_option_is_set()
     {
         Assert.False(new RaftClusteringOptions().ServeGateways);
@@ -79,6 +103,9 @@ public sealed class GatewayOptionsTests
         using var host = builder.Build();
         Assert.True(host.Services.GetRequiredService<IOptions<RaftClusteringOptions>>().Value.ServeGateways);
     }
+
+    private static TimeSpan PeriodOf(IHost host) =>
+        host.Services.GetRequiredService<IOptions<GatewayOptions>>().Value.GatewayListRefreshPeriod;
 
     private static void Validate(IHost host) =>
         host.Services.GetServices<IConfigurationValidator>().OfType<RaftGatewayListOptionsValidator>().Single().ValidateConfiguration();

@@ -1,3 +1,4 @@
+using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Network.Rpc;
@@ -12,8 +13,10 @@ namespace Orleans.Replication.Providers.Clustering.Gateways;
 /// <see cref="RaftClusteringOptions.ServeGateways"/>, every peer can use this service; without it, peers with the <see cref="RaftReplicationOptions.AccessToken"/>
 /// or the <see cref="RaftReplicationOptions.GatewayToken"/>.
 /// </summary>
+/// <param name="services">For Orleans' services, which must not be created before the replicas start.</param>
 internal sealed class GatewayService(
-    IOptions<RaftClusteringOptions> options, IOptions<RaftReplicationOptions> access, IOptions<ClusterOptions> cluster, IReplicationHost replication)
+    IOptions<RaftClusteringOptions> options, IOptions<RaftReplicationOptions> access, IOptions<ClusterOptions> cluster,
+    IReplicationHost replication, IServiceProvider services)
     : RpcService<GatewayRequest, GatewayReply>
 {
     public override RpcCallers Callers { get; } = new()
@@ -26,13 +29,19 @@ internal sealed class GatewayService(
     public override string Cluster => cluster.Value.ClusterId;
     public override int MaxStreams => 256;
 
-    public override ValueTask<GatewayReply?> AnswerAsync(RpcCall<GatewayReply> call, GatewayRequest request, CancellationToken cancellationToken)
+    private GatewayListSource.Addresses Sources => field ??= new(services);
+
+    public override ValueTask<GatewayReply?> AnswerAsync(
+        RpcCall<GatewayReply> call, GatewayRequest request, CancellationToken cancellationToken) => new(Read());
+
+    /// <exception cref="ReplicationUnavailableException">The replica is not ready.</exception>
+    public GatewayReply Read()
     {
         try
         {
             var group = replication.GetGroup(options.Value.Group);
             if (group.GetStatus().Fault is null)
-                return new(Read(group));
+                return Read(group);
         }
         catch (Exception error) when (error is InvalidOperationException or GroupUnavailableException or ReplicationException)
         {
@@ -51,10 +60,15 @@ internal sealed class GatewayService(
             Incarnation = group.GetStatus().Incarnation ?? string.Empty,
             TableVersion = MembershipStateTable.ReadVersion(keys, snapshot),
         };
+        var self = services.GetRequiredService<ILocalSiloDetails>().SiloAddress;
         foreach (var (entry, _) in MembershipStateTable.ReadRows(keys, snapshot))
         {
-            if (entry is { Status: SiloStatus.Active, ProxyPort: not 0 })
-                reply.Gateways.Add(SiloAddress.New(entry.SiloAddress.Endpoint.Address, entry.ProxyPort, entry.SiloAddress.Generation).ToParsableString());
+            if (entry is not { Status: SiloStatus.Active, ProxyPort: not 0 })
+                continue;
+            var gateway = SiloAddress.New(entry.SiloAddress.Endpoint.Address, entry.ProxyPort, entry.SiloAddress.Generation);
+            reply.Gateways.Add(gateway.ToParsableString());
+            if (entry.SiloAddress.Equals(self))
+                reply.Source = Sources.At(gateway).ToString();
         }
 
         foreach (var member in group.GetStatus().Members)

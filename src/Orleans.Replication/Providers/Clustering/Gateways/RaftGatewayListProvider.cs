@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using System.Net;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
@@ -15,9 +14,11 @@ using Orleans.Runtime;
 namespace Orleans.Replication.Providers.Clustering.Gateways;
 
 /// <summary>
-/// Gets the gateways of a cluster from its silos. Each request uses a new identity, and closes its connections. When the first silo does not answer at once, other silos are asked in parallel. The
-/// client remembers the members that the silos report, so it does not depend on its seeds. The client accepts an older version of the table only when all known silos have an older one, for example
-/// after a backup was restored. When no silo answers, the client keeps its last list.
+/// Gets the gateways of a cluster from its silos: through a gateway if <see cref="GatewayRefresh"/> can, else over libp2p. Each
+/// request over libp2p uses a new identity, and closes its connections. When the first silo does not answer at once, other silos
+/// are asked in parallel. The client remembers the members that the silos report, so it does not depend on its seeds. The client
+/// accepts an older version of the table only when all known silos have an older one, for example after a backup was restored. When
+/// no silo answers, the client keeps its last list.
 /// </summary>
 internal sealed partial class RaftGatewayListProvider : IGatewayListProvider
 {
@@ -32,6 +33,14 @@ internal sealed partial class RaftGatewayListProvider : IGatewayListProvider
     /// <summary>The time after which the next silo is asked in parallel.</summary>
     private static readonly TimeSpan Stagger = TimeSpan.FromMilliseconds(250);
 
+    /// <summary>Minimum time between requests over libp2p while the client has a gateway. Each one costs a silo a handshake.</summary>
+    private static readonly TimeSpan ShortestHandshakeInterval = TimeSpan.FromSeconds(2.5);
+
+    /// <summary>Only a request over libp2p has the token. While a token is changed, the silos must see who uses the previous one.</summary>
+    private static readonly TimeSpan LongestHandshakeInterval = TimeSpan.FromMinutes(1);
+
+    private static readonly TimeSpan WarningInterval = TimeSpan.FromMinutes(1);
+
     private readonly RaftGatewayListOptions _options;
     private readonly string _cluster;
     private readonly ILoggerFactory _loggers;
@@ -43,7 +52,15 @@ internal sealed partial class RaftGatewayListProvider : IGatewayListProvider
 
     /// <summary>Null when Orleans' connections do not use libp2p.</summary>
     private readonly AccessClient? _access;
+
+    // Both are null outside an Orleans client.
+    private readonly GatewayConnections? _gateways;
+    private readonly GatewayRefresh? _refresh;
+
+    private readonly Lock _lock = new();
     private GatewayList? _last;
+    private long? _handshakeAt;
+    private long? _warnedAt;
 
     public RaftGatewayListProvider(
         IOptions<RaftGatewayListOptions> options,
@@ -52,8 +69,12 @@ internal sealed partial class RaftGatewayListProvider : IGatewayListProvider
         [SiloClock] TimeProvider time,
         ILoggerFactory loggers,
         ClientConnections? connections = null,
-        ClientTransportFactory? createTransport = null)
+        ClientTransportFactory? createTransport = null,
+        GatewayConnections? gatewayConnections = null,
+        GatewayRefresh? refresh = null)
     {
+        _gateways = gatewayConnections;
+        _refresh = refresh;
         _createTransport = createTransport ?? Libp2pTransport.CreateClient;
         _options = options.Value;
         _cluster = cluster.Value.ClusterId;
@@ -88,6 +109,36 @@ internal sealed partial class RaftGatewayListProvider : IGatewayListProvider
     /// <exception cref="SiloUnavailableException">No silo has ever answered. The message contains each address with the reason.</exception>
     public async Task<IList<Uri>> GetGatewaysAsync(CancellationToken cancellationToken = default)
     {
+        var isRefreshed = await TryRefreshThroughGatewayAsync(cancellationToken).ConfigureAwait(false);
+        var interval = isRefreshed ? LongestHandshakeInterval
+            : _gateways is { HasGateway: true } ? ShortestHandshakeInterval
+            : TimeSpan.Zero;
+        if (TryBegin(ref _handshakeAt, interval))
+            await RefreshOverLibp2pAsync(cancellationToken).ConfigureAwait(false);
+
+        var listed = Volatile.Read(ref _last)!.Gateways;
+        return _gateways?.Choose(listed) ?? [.. listed];
+    }
+
+    /// <summary>Asks the silo of the last list again. Only a list that follows the last one counts.</summary>
+    private async Task<bool> TryRefreshThroughGatewayAsync(CancellationToken cancellationToken)
+    {
+        if (_refresh is null || Volatile.Read(ref _last) is not { } last)
+            return false;
+        if (await _refresh.TryAskAsync(last, cancellationToken).ConfigureAwait(false) is not { } list || !list.Follows(last))
+        {
+            // Otherwise, the client would keep asking a silo that has no gateway, or that stops.
+            _members.Value.Fail(last.Peer);
+            return false;
+        }
+
+        _members.Value.Learn(list.Members);
+        Interlocked.CompareExchange(ref _last, list, last);
+        return true;
+    }
+
+    private async Task RefreshOverLibp2pAsync(CancellationToken cancellationToken)
+    {
         var failures = new ConcurrentQueue<string>();
         var transport = _createTransport(_options.RequestTimeout, _options.RequestTimeout, maxMessageBytes: 0, _loggers);
         await using (transport.ConfigureAwait(false))
@@ -98,11 +149,21 @@ internal sealed partial class RaftGatewayListProvider : IGatewayListProvider
                 Volatile.Write(ref _last, list);
             else if (_last is null)
                 throw NoGateways(string.Join(" ", failures));
-            else
+            else if (TryBegin(ref _warnedAt, WarningInterval))
                 LogNobodyAnswered(_cluster, string.Join(" ", failures));
         }
+    }
 
-        return [.. _last!.Gateways];
+    /// <summary>Returns true, and notes the time, unless the last such call was within the interval.</summary>
+    private bool TryBegin(ref long? beganAt, TimeSpan interval)
+    {
+        lock (_lock)
+        {
+            if (beganAt is { } last && _time.GetElapsedTime(last) < interval)
+                return false;
+            beganAt = _time.GetTimestamp();
+            return true;
+        }
     }
 
     /// <summary>Finds a silo by the names in the seeds, and asks again. Returns null if there are no names.</summary>
@@ -159,7 +220,7 @@ internal sealed partial class RaftGatewayListProvider : IGatewayListProvider
         cancellationToken.ThrowIfCancellationRequested();
         return silent && newest is not null && last is not null && last.IsOfSameClusterAs(newest) && newest.TableVersion < last.TableVersion ? null : newest;
 
-        bool IsAsNewAsLast(GatewayList? list) => list is not null && (last is null || (last.IsOfSameClusterAs(list) && list.TableVersion >= last.TableVersion));
+        bool IsAsNewAsLast(GatewayList? list) => list is not null && (last is null || list.Follows(last));
     }
 
     /// <summary>Requests the gateways from one silo. Does not throw: on failure, returns null and adds the reason to <paramref name="failures"/>.</summary>
@@ -185,7 +246,7 @@ internal sealed partial class RaftGatewayListProvider : IGatewayListProvider
                 }
 
                 _members.Value.Learn(member.Peer, reply.Members);
-                var list = reply.Gateways.Count > 0 ? GatewayList.Read(reply) : throw new InvalidDataException("No silo of the cluster is active and has a gateway port.");
+                var list = GatewayList.Read(reply, member.Peer);
                 return list.UsesLibp2p == _access is not null
                     ? list
                     : throw new InvalidDataException(list.UsesLibp2p
@@ -225,28 +286,4 @@ internal sealed partial class RaftGatewayListProvider : IGatewayListProvider
 
     [LoggerMessage(Level = LogLevel.Warning, Message = "No silo returned a current list of the gateways of cluster '{Cluster}'. The client keeps using its last list. {Failures}")]
     private partial void LogNobodyAnswered(string cluster, string failures);
-}
-
-/// <summary>The gateways in one version of the membership table, of one incarnation of the cluster.</summary>
-internal sealed record GatewayList(string Incarnation, long TableVersion, IReadOnlyList<Uri> Gateways)
-{
-    /// <summary>Whether Orleans' connections to the gateways use libp2p.</summary>
-    public bool UsesLibp2p => Gateways.Any(gateway => IPAddress.TryParse(gateway.Host, out var address) && PeerAddress.IsPeer(address));
-
-    /// <summary>False when one cluster was restored from the other. Then the versions of their tables cannot be compared.</summary>
-    public bool IsOfSameClusterAs(GatewayList other) => Incarnation == other.Incarnation || Incarnation.Length == 0 || other.Incarnation.Length == 0;
-
-    /// <summary>Decodes a successful reply.</summary>
-    /// <exception cref="FormatException">The address of a gateway is invalid.</exception>
-    public static GatewayList Read(GatewayReply reply)
-    {
-        try
-        {
-            return new GatewayList(reply.Incarnation, reply.TableVersion, [.. reply.Gateways.Select(gateway => SiloAddress.FromParsableString(gateway).ToGatewayUri())]);
-        }
-        catch (Exception error) when (error is ArgumentException or OverflowException)
-        {
-            throw new FormatException("The silo returned a gateway with an invalid address.", error);
-        }
-    }
 }
