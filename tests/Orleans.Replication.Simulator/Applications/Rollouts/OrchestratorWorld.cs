@@ -102,6 +102,9 @@ internal sealed class OrchestratorWorld(Fleet fleet, OrchestratorWorld.Disks dis
         var old = await PrepareHandoverAsync();
         await Task.WhenAll([StallAsync(old, Seconds(Sim.Between(8, 25))), .. old.Select(pod => pod.StopAsync())]);
         await ReturnAsync(old);
+
+        // Without this, the running silos of a few acts would exceed MaxMembers.
+        await EndAsync([.. Serving.Take(old.Count)], kills: false);
     }
 
     /// <summary>Starts spares.</summary>
