@@ -5,7 +5,7 @@ namespace Orleans.Replication;
 
 /// <summary>
 /// A dictionary of a grain, ordered by key, with one record for each item. The cost of a call does not depend on the number of items,
-/// and the items need not fit into memory. Inject it with <c>[ReplicatedState]</c>. Writes need cluster version 3.
+/// and the items need not fit into memory. Inject it with <c>[ReplicatedState]</c>.
 /// </summary>
 /// <remarks>
 /// Thread-safe. Each write is atomic, takes effect exactly once, and returns when it is on the disks of a majority. Each read returns

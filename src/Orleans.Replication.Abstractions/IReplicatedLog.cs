@@ -5,7 +5,7 @@ namespace Orleans.Replication;
 
 /// <summary>
 /// A log of a grain, with one record for each item. Items get consecutive offsets from 0, and stay until they are trimmed. Inject it
-/// with <c>[ReplicatedState]</c>, or get it from <see cref="IReplicationGroup"/>. Writes need cluster version 3.
+/// with <c>[ReplicatedState]</c>, or get it from <see cref="IReplicationGroup"/>.
 /// </summary>
 /// <remarks>
 /// Thread-safe. Each write is atomic, takes effect exactly once, and returns when it is on the disks of a majority. The exceptions are

@@ -134,15 +134,15 @@ internal sealed class ClusterSurvey(
         {
             // This silo may wait for its own disk, so it has the same limit.
             var response = await Task.Run(() => local.AskAsync(id, limit), limit).WaitAsync(limit).ConfigureAwait(false);
-            return new(id, response.Overview, response.Failure?.Kind == FailureKind.Invalid, response.Failure?.Message);
+            return new(id, response.Overview, response.Failure?.Message);
         }
         catch (OperationCanceledException)
         {
-            return new(id, null, false, $"No answer within {MaxWait.TotalSeconds} s.");
+            return new(id, null, $"No answer within {MaxWait.TotalSeconds} s.");
         }
         catch (Exception error)
         {
-            return new(id, null, false, error.Message);
+            return new(id, null, error.Message);
         }
     }
 }

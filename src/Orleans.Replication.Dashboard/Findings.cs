@@ -4,10 +4,10 @@ using Orleans.Replication.Raft;
 
 namespace Orleans.Replication.Dashboard;
 
-/// <summary>The overview of a silo, or the reason why it is missing. A silo of an older release runs, but has no overview.</summary>
-internal sealed record SiloAnswer(string Id, SiloOverview? Overview, bool IsOlder, string? Problem)
+/// <summary>The overview of a silo, or the reason why it is missing.</summary>
+internal sealed record SiloAnswer(string Id, SiloOverview? Overview, string? Problem)
 {
-    public bool IsSilent => Overview is null && !IsOlder;
+    public bool IsSilent => Overview is null;
 }
 
 /// <summary>Derives the parts of the page from the answers of the silos.</summary>
@@ -23,7 +23,7 @@ internal sealed class Findings(IReadOnlyList<SiloAnswer> answers, IReadOnlyList<
     public SiloView Silo(SiloAnswer answer, string name, string? address, bool isVoter)
     {
         if (answer.Overview is not { } silo)
-            return new(answer.Id, name, address, isVoter, answer.IsOlder ? "older release" : "no answer", null, null, null, null);
+            return new(answer.Id, name, address, isVoter, "no answer", null, null, null, null);
         return new(
             answer.Id, name, address, isVoter, silo.Problems.Any(problem => problem.IsFailure) ? "alarm" : "running", silo.Replicas.Count,
             silo.Replicas.Count(replica => replica.Role == Leader), silo.Replicas.Select(LagOf).DefaultIfEmpty().Max(),
@@ -53,8 +53,7 @@ internal sealed class Findings(IReadOnlyList<SiloAnswer> answers, IReadOnlyList<
 
     public IEnumerable<RaisedAlarm> Alarms(IEnumerable<GroupView> groups, string? shardsProblem)
     {
-        // A silo of an older release does not report which groups it leads.
-        foreach (var group in groups.Where(group => group.Leader is null && !answers.Any(answer => answer.IsOlder)))
+        foreach (var group in groups.Where(group => group.Leader is null))
             yield return RaisedAlarm.Of("leader", true, $"Group '{group.Name}' has no leader among the silos that answer.");
         foreach (var silent in answers.Where(answer => answer.IsSilent))
             yield return RaisedAlarm.Of("silent", true, silent.Problem ?? "", [silent.Id]);

@@ -211,9 +211,7 @@ public sealed partial class RaftGroup
 
     private static ValueTask<CommandResult> ProposeAdmittedAsync(
         GroupReplica replica, Command command, CallerNumber? caller, CancellationToken cancellationToken) =>
-        replica.Versions.MustFollow
-            ? replica.Versions.FollowAndProposeAsync(command, caller, cancellationToken)
-            : replica.Proposer.ProposeAsync(command, cancellationToken, caller);
+        replica.Proposer.ProposeAsync(command, cancellationToken, caller, after: replica.Versions.RequestDueRise());
 
     /// <exception cref="GroupDiskFullException">The command does not run on a nearly full disk.</exception>
     private SpaceUse UseOf(Command command)

@@ -95,7 +95,7 @@ internal sealed class ElectionGrain([ReplicatedState("election")] IReplicatedSta
     private async ValueTask<VersionedState<LockState>> ReadStartAsync(CancellationToken cancellationToken)
     {
         var now = await state.ReadVersionedAsync(cancellationToken: cancellationToken);
-        if (now.Exists || !ServiceProvider.HasCollections())
+        if (now.Exists)
             return now;
         var page = await group.GetDictionary(
             new DictionaryReference<int, int>(state.Reference.Grain, state.Reference.StateName))

@@ -5,8 +5,7 @@ using Orleans.Replication.Providers.States.Checks;
 namespace Orleans.Replication.Recipes;
 
 /// <summary>
-/// A map from text to values, with one record for each value. Only <see cref="GetAll"/> depends on the size of the map. Before cluster
-/// version 3, all values are read and written together.
+/// A map from text to values, with one record for each value. Only <see cref="GetAll"/> depends on the size of the map.
 /// </summary>
 /// <typeparam name="TValue">The type of the values. Orleans must be able to serialize it. Reads are faster if it has
 /// <c>[Immutable]</c>. Values must not be null.</typeparam>

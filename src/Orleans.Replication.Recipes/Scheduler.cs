@@ -12,7 +12,7 @@ namespace Orleans.Replication.Recipes;
 /// When a worker fails, it is unknown whether its work was done. With <c>maxAttempts: 1</c>, the item then counts as failed: its work is done <b>at most once</b>. With
 /// more attempts, another worker claims the item: its work is done <b>at least once</b>. Changes in other systems must then be idempotent, or those systems must check
 /// the claim's token as <see cref="IFencedRegisterGrain{TValue}"/> does. Leases and due times use the group's time, as for <see cref="ILockGrain"/>.
-/// <para>No call depends on the number of items. Before cluster version 3, all items are read and written together. Finished items stay
+/// <para>No call depends on the number of items. Finished items stay
 /// until they are removed.</para>
 /// </remarks>
 [Alias("Orleans.Replication.Recipes.ISchedulerGrain")]

@@ -6,19 +6,13 @@ namespace Orleans.Replication.Recipes.Tests;
 /// <summary>
 /// Recipes without content have no record. The simulator has the tokens across moves, imports and restores.
 /// </summary>
-public sealed class EmptyRecipeTests(StrictSilos silos) : IAsyncLifetime
+public sealed class EmptyRecipeTests(StrictSilos silos)
 {
     private static readonly TimeSpan Long = TimeSpan.FromHours(1);
 
     private static CancellationToken Cancelled => TestContext.Current.CancellationToken;
 
     private IReplicationGroup Group => silos[0].Services.GetRequiredService<IReplicationGroup>();
-
-    public async ValueTask InitializeAsync() => await Wait.UntilAsync(
-        "all silos know the newest cluster version",
-            () => Task.FromResult(silos.All.All(silo => silo.Services.DeletesEmptyStates())));
-
-    public ValueTask DisposeAsync() => default;
 
     [Fact]
     public async Task Recipes_that_are_empty_again_leave_no_record()

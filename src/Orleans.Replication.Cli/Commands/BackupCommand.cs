@@ -96,10 +96,6 @@ internal sealed class BackupCommand : RemoteCommand
         people.Line($"  {BackupScope.OfGroup(info.Group)}");
         if (request.Stale)
             people.Line("  The latest writes may be missing.");
-        if (request.Whole)
-            people.Line(
-                "  A whole backup needs cluster version 3. Until then, back up each further group with --group, and each "
-                + "shard set with --set.");
     }
 }
 

@@ -1,7 +1,6 @@
 using System.CommandLine;
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Raft;
-using Orleans.Replication.Raft.Model;
 
 namespace Orleans.Replication.Cli;
 
@@ -22,9 +21,6 @@ internal sealed class RaiseVersionCommand : RemoteCommand
     {
         if (client.Group != "default")
             throw new ArgumentException("All groups follow the cluster version of the group 'default'. Leave out --group.");
-        var status = await client.AskAsync(new AdminRequest { Status = new StatusRequest() }, cancellationToken).ConfigureAwait(false);
-        if (status.Status.Version is null)
-            throw new AdminException(ExitCodes.Unavailable, $"{VersionText.Describe(null)} Nothing was changed. Update all silos first.");
         var request = new AdminRequest { RaiseVersion = new RaiseVersionRequest { MembersOnly = arguments.GetValue(_membersOnly) } };
         var version = (await client.AskAsync(request, cancellationToken).ConfigureAwait(false)).Status.Version;
         report.Write(new { ClusterVersion = VersionText.ToJson(version) }, people => people.Line(VersionText.Describe(version)));
@@ -46,7 +42,7 @@ internal static class VersionText
     public static string Describe(VersionStatus? version)
     {
         if (version is null)
-            return $"This silo reports no cluster version: it speaks only version {ClusterVersions.Unstated}, or is out of service.";
+            return "This silo reports no cluster version, because it is out of service.";
         if (version.Cluster >= version.Speaks)
             return $"Cluster version {version.Cluster}, the newest that this silo speaks.";
         var silos = version.WaitsFor.Select(silo => $"{silo.Silo} ({(silo.Speaks == 0 ? "no answer" : $"speaks {silo.Speaks}")})");

@@ -21,9 +21,11 @@ internal sealed class StatusCommand() : RemoteCommand(
         var reply = (await client.AskAsync(new AdminRequest { Status = new StatusRequest() }, cancellationToken).ConfigureAwait(false)).Status;
         var (shards, shardsError) = client.Group.Length == 0 ? await AskForShardsAsync(client, cancellationToken).ConfigureAwait(false) : ([], null);
         var streamAlarms = client.Group.Length == 0 ? await AskForStreamAlarmsAsync(client, cancellationToken).ConfigureAwait(false) : [];
-        var rules = client.Group.Length == 0 ? await AskForRulesAsync(client, cancellationToken).ConfigureAwait(false) : new();
+        var (rules, rulesError) = client.Group.Length == 0
+            ? await AskForRulesAsync(client, cancellationToken).ConfigureAwait(false)
+            : (new(), null);
         var names = await SiloNames.AskAsync(client, cancellationToken).ConfigureAwait(false);
-        var overview = await AskForOverviewAsync(client, withSilos: true, cancellationToken).ConfigureAwait(false);
+        var overview = await AskForOverviewAsync(client, cancellationToken).ConfigureAwait(false);
         var silos = ListSilos(overview, reply, names);
         List<RaisedAlarm> alarms =
         [
@@ -90,8 +92,8 @@ internal sealed class StatusCommand() : RemoteCommand(
                         group.Name, group.Role, Text(group.Term), group.Leader.Length == 0 ? "none" : names.Show(group.Leader),
                         Text(group.CommitIndex), Text(group.AppliedIndex), Text(group.Members.Count)]));
                 people.Table(["silo", "application", "library", "started"], silos.Select(silo => RowOf(silo, names)));
-                if (overview.Silos.Count == 0)
-                    people.Line("This silo has reported no builds. If it has an earlier release, ask an updated silo.");
+                if (rulesError is not null)
+                    people.Line($"The indexes, triggers and rules of expiry are unknown: {rulesError}");
                 foreach (var line in rules.Indexes.Select(RulesText.Describe).Concat(rules.Expiries.Select(RulesText.Describe)))
                     people.Line(line);
                 foreach (var line in Describe(reply, alarms, shards, shardsError))
@@ -114,7 +116,7 @@ internal sealed class StatusCommand() : RemoteCommand(
         if (shards.Where(shard => shard.State == ShardStates.Moving).Select(shard => shard.Name).ToList() is [_, ..] moving)
             yield return $"Shards with the state '{ShardStates.Moving}': {string.Join(", ", moving)}.";
 
-        // A check reports only its worst problems, and the first releases report no checks.
+        // A check reports only its worst problems.
         var backups = BackupScheduleText.Describe(isEmpty ? null : reply.Backups);
         foreach (var text in backups.Concat(reply.IdentityAlarms).Concat(reply.CatalogProblems).Where(IsNew))
             yield return text;
@@ -136,7 +138,7 @@ internal sealed class StatusCommand() : RemoteCommand(
         bool IsNew(string text) => text.Length > 0 && !alarms.Exists(alarm => alarm.Text.Contains(text, StringComparison.Ordinal));
     }
 
-    /// <summary>A silo of an earlier release lists no silos. Its members are then shown without their builds.</summary>
+    /// <summary>Without an overview, the members are shown without their builds.</summary>
     private static List<ShownSilo> ListSilos(SiloOverview overview, StatusReply reply, SiloNames names)
     {
         var members = reply.Groups.SelectMany(group => group.Members).Select(member => member.PeerId).Union([reply.PeerId]);
@@ -154,26 +156,18 @@ internal sealed class StatusCommand() : RemoteCommand(
         return [UserText.Printable(name), silo.Application ?? missing, silo.Library ?? missing, started ?? missing];
     }
 
-    private static async Task<SiloOverview> AskForOverviewAsync(AdminClient client, bool withSilos, CancellationToken cancellationToken)
+    private static async Task<SiloOverview> AskForOverviewAsync(AdminClient client, CancellationToken cancellationToken)
     {
         try
         {
             // The silo must give up on a silent member before this tool gives up on the silo.
             var maxWait = (uint)Math.Ceiling(client.Timeout.TotalMilliseconds / 2);
-            var request = new AdminRequest { Overview = new() { WithSilos = withSilos, MaxBuildWaitMilliseconds = maxWait } };
+            var request = new AdminRequest { Overview = new() { WithSilos = true, MaxBuildWaitMilliseconds = maxWait } };
             return (await client.AskAsync(request, cancellationToken).ConfigureAwait(false)).Overview;
-        }
-        catch (AdminException error) when (withSilos && error.InnerException is OperationCanceledException)
-        {
-            // A silo of an earlier release ignores that limit. Its alarms matter more than the builds.
-            return await AskForOverviewAsync(client, withSilos: false, cancellationToken).ConfigureAwait(false);
         }
         catch (AdminException error)
         {
-            // A silo of an earlier release does not know the request.
-            return error.ExitCode == ExitCodes.WrongArguments
-                ? new()
-                : new() { Problems = { new CheckProblem { Check = "silent", Text = $"Its alarms are unknown: {error.Message}" } } };
+            return new() { Problems = { new CheckProblem { Check = "silent", Text = $"Its alarms are unknown: {error.Message}" } } };
         }
     }
 
@@ -199,21 +193,20 @@ internal sealed class StatusCommand() : RemoteCommand(
         }
         catch (AdminException error)
         {
-            // A silo of an earlier release does not know the request.
-            return error.ExitCode == ExitCodes.WrongArguments ? [] : [$"The alarms of streams are unknown: {error.Message}"];
+            return [$"The alarms of streams are unknown: {error.Message}"];
         }
     }
 
-    private static async Task<RulesReply> AskForRulesAsync(AdminClient client, CancellationToken cancellationToken)
+    private static async Task<(RulesReply Rules, string? Error)> AskForRulesAsync(
+        AdminClient client, CancellationToken cancellationToken)
     {
         try
         {
-            return (await client.AskAsync(new AdminRequest { Rules = new() }, cancellationToken).ConfigureAwait(false)).Rules;
+            return ((await client.AskAsync(new AdminRequest { Rules = new() }, cancellationToken).ConfigureAwait(false)).Rules, null);
         }
-        catch (AdminException)
+        catch (AdminException error)
         {
-            // A silo of an earlier release does not know the request. Other causes have alarms of their own.
-            return new();
+            return (new(), error.Message);
         }
     }
 

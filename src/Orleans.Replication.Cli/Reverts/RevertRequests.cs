@@ -24,8 +24,6 @@ internal sealed class RevertRequests(AdminClient client, string incarnation, Ent
     public async Task<List<PlannedEntry>> CompareAsync(List<ChangedEntry> entries, CancellationToken cancellationToken)
     {
         var reply = await AskAsync(entries, new() { WithContents = ByValue }, keys: null, cancellationToken).ConfigureAwait(false);
-        if (ByValue && reply.Contents.Count != reply.Verdicts.Count(verdict => verdict == RevertVerdict.Changed))
-            throw new AdminException(ExitCodes.NotDone, "This silo's release lacks --by-value. Name an updated silo with --at.");
         var contents = new Queue<EntryContent>(reply.Contents);
         List<PlannedEntry> steps = [];
         foreach (var (entry, verdict) in entries.Zip(reply.Verdicts))
@@ -34,10 +32,9 @@ internal sealed class RevertRequests(AdminClient client, string incarnation, Ent
                 ? await CompareValueAsync(entry, contents.Dequeue(), cancellationToken).ConfigureAwait(false)
                 : new(entry, StepOf(entry, verdict));
 
-            // A silo of release 0.7.0 does not say which entries are gone. They then count as changed.
             var staysDeleted = planned.Step == RevertStep.PutBack
                 ? entry.IsDeleted
-                : planned.Step == RevertStep.Changed && reply.AreGone.ElementAtOrDefault(steps.Count);
+                : planned.Step == RevertStep.Changed && reply.AreGone[steps.Count];
             if (KeepsDeleted && staysDeleted)
                 planned = planned with { Step = RevertStep.Deleted };
             steps.Add(entry.IsInDoubt ? new(entry, RevertStep.InDoubt) : planned);

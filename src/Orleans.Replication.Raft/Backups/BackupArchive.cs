@@ -252,9 +252,6 @@ internal sealed record BackupOrigin(string? After, string? UnknownPoint);
 /// <param name="Continued">The groups whose part is a <see cref="LogExcerpt"/>. The others have a checkpoint.</param>
 internal sealed record PointLink(string Previous, string PreviousId, HashSet<string> Continued)
 {
-    /// <summary>The cluster version that introduced recovery points.</summary>
-    public const int SinceVersion = 6;
-
     public string? FindProblem() => this is { Previous: not null, PreviousId: not null, Continued: not null }
         ? null
         : "it does not name the previous file";

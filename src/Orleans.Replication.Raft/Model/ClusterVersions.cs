@@ -9,8 +9,14 @@ internal static class ClusterVersions
     /// <summary>The version of folders, groups, tables and peers that state none.</summary>
     public const int Unstated = 2;
 
+    /// <summary>
+    /// The oldest version that this software speaks. An older peer is refused, and a group with an older version is raised to
+    /// this one before its first command. So no other code asks for a version up to this one.
+    /// </summary>
+    public const int Oldest = 8;
+
     /// <summary>The newest version that this software speaks.</summary>
-    public const int Newest = 8;
+    public const int Newest = 9;
 
     /// <summary>Reads a version from a message. Software of version 2 leaves the field empty.</summary>
     public static int Of(uint field) => (int)Math.Clamp(field, Unstated, int.MaxValue);
@@ -19,20 +25,24 @@ internal static class ClusterVersions
     /// <param name="process">The process, as the subject of a sentence.</param>
     /// <param name="speaks">The newest version that the process speaks.</param>
     /// <param name="version">The version of the cluster.</param>
-    public static string? RefuseOlder(string process, int speaks, int version) => speaks >= version
-        ? null
-        : $"{process} speaks cluster versions up to {speaks}, but the cluster has risen to version {version}. "
-            + "Update it to a newer release of Orleans.Replication, and keep its data";
+    public static string? RefuseOlder(string process, int speaks, int version = Oldest) => speaks switch
+    {
+        < Oldest => $"{process} has a release of Orleans.Replication before 0.8.0, which cannot work with this one. Update it. "
+            + "To upgrade a cluster of such silos, take a backup, stop all silos, and start the new release on their data folders",
+        _ when speaks < version => $"{process} speaks cluster versions up to {speaks}, but the cluster has risen to version {version}. "
+            + "Update it to a newer release of Orleans.Replication, and keep its data",
+        _ => null,
+    };
 }
 
-/// <summary>A table that is new, or has another layout of keys and records, since a cluster version.</summary>
+/// <summary>A table that is new, or has another layout of keys and records, since a version after <see cref="ClusterVersions.Oldest"/>.</summary>
 internal interface IVersionedTable : IReplicatedTable
 {
     /// <summary>The cluster version that introduced the layout. The leader refuses commands before this version.</summary>
     int Layout { get; }
 
     /// <summary>Returns the layout of any table.</summary>
-    static int LayoutOf(IReplicatedTable table) => (table as IVersionedTable)?.Layout ?? ClusterVersions.Unstated;
+    static int LayoutOf(IReplicatedTable table) => (table as IVersionedTable)?.Layout ?? ClusterVersions.Oldest;
 }
 
 /// <summary>A process of the cluster, and the versions that it speaks.</summary>

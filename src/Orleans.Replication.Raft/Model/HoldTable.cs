@@ -11,11 +11,9 @@ namespace Orleans.Replication.Raft.Model;
 /// the other commands wait on their members. Only a command removes a record. So if <see cref="End"/> is accepted, the
 /// log has no write between the entry of <see cref="Begin"/> and that command (SAFETY 20).
 /// </summary>
-internal sealed class HoldTable : IVersionedTable, IUrgentTable
+internal sealed class HoldTable : IReplicatedTable, IUrgentTable
 {
     public const string TableName = "raft-holds";
-
-    public const int SinceVersion = 3;
 
     /// <summary>The longest limit of a hold.</summary>
     public static readonly TimeSpan MaxLimit = TimeSpan.FromSeconds(30);
@@ -24,8 +22,6 @@ internal sealed class HoldTable : IVersionedTable, IUrgentTable
     private volatile ImmutableSortedDictionary<string, TimeSpan> _holds = ImmutableSortedDictionary.Create<string, TimeSpan>(StringComparer.Ordinal);
 
     public string Name => TableName;
-
-    public int Layout => SinceVersion;
 
     public bool DescribesCluster => true;
 

@@ -9,8 +9,6 @@ namespace Orleans.Replication.Raft.Model;
 /// </summary>
 internal interface IBatchingTable : IReplicatedTable, IPipelinedTable
 {
-    const int SinceVersion = 7;
-
     /// <summary>Returns the number of parts; 0 for an ordinary or a malformed command.</summary>
     /// <param name="payload">The payload of a command.</param>
     /// <param name="parts">Receives the parts. They are invalid if the result is 0.</param>

@@ -4,7 +4,7 @@ namespace Orleans.Replication.Raft.Model;
 internal interface IOtherTables
 {
     /// <summary>
-    /// Returns the records of a table that keeps no cache. Only from cluster version 3 on. Their changes are kept or
+    /// Returns the records of a table that keeps no cache. Their changes are kept or
     /// dropped with the others of the command.
     /// </summary>
     /// <exception cref="InvalidOperationException">The group does not have the table yet.</exception>

@@ -15,7 +15,7 @@ namespace Orleans.Replication.Raft.Model;
 /// raise:  no key. Payload and record: counter i64, time in ticks i64
 /// </code>
 /// </remarks>
-internal sealed class LoadTable : IVersionedTable, IPrefetchedTable
+internal sealed class LoadTable : IReplicatedTable, IPrefetchedTable
 {
     public const string TableName = "raft-load";
 
@@ -32,8 +32,6 @@ internal sealed class LoadTable : IVersionedTable, IPrefetchedTable
     private (long Counter, DateTimeOffset Time)? _raised;
 
     public string Name => TableName;
-
-    public int Layout => 3;
 
     /// <summary>
     /// Creates a command that changes all these records, or none. It is rejected if a condition fails; see

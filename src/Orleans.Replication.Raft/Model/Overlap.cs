@@ -4,9 +4,6 @@ namespace Orleans.Replication.Raft.Model;
 /// <param name="RoundTrip">The round trip of the link, without queues and disks.</param>
 internal readonly record struct Overlap(TimeSpan RoundTrip)
 {
-    /// <summary>The first cluster version whose members accept several appends on one channel.</summary>
-    public const int SinceVersion = 4;
-
     public const int MaxDepth = 32;
 
     /// <summary>On a shorter link, one large batch costs less time than several small ones.</summary>

@@ -44,8 +44,10 @@ internal sealed class VersionTable(RaftGroupOptions options) : IReplicatedTable
             return CommandOutcome.Rejected();
         if (version <= ClusterVersions.Of(Read(state).Cluster))
             return CommandOutcome.Ok();
-        var layouts = options.Tables
-            .Select(table => new StoredLayout { Table = table.Name, Layout = (uint)IVersionedTable.LayoutOf(table) })
+
+        // Other releases know a lower number for the remaining tables, and would take this one for a newer layout.
+        var layouts = options.Tables.OfType<IVersionedTable>()
+            .Select(table => new StoredLayout { Table = table.Name, Layout = (uint)table.Layout })
             .Where(table => table.Layout <= version);
         var raised = new StoredVersions { Cluster = (uint)version, Tables = { layouts } };
         state.Put(RecordKey, Google.Protobuf.MessageExtensions.ToByteArray(raised));

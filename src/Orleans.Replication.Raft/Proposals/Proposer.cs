@@ -93,17 +93,19 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
         _sending = loops.Run("sending proposals", token => _router.RunAsync(_space, RefuseLate, token), _stopping.Token);
 
     /// <inheritdoc cref="RaftGroup.ProposeAsync(Command, CancellationToken)"/>
-    public ValueTask<CommandResult> ProposeAsync(Command command, CancellationToken cancellationToken, CallerNumber? caller = null)
+    /// <param name="after">The command has its place in the queue at once, but is sent only after this task, or at its time limit.</param>
+    public ValueTask<CommandResult> ProposeAsync(
+        Command command, CancellationToken cancellationToken, CallerNumber? caller = null, Task? after = null)
     {
         if (cancellationToken.IsCancellationRequested)
             return ValueTask.FromCanceled<CommandResult>(cancellationToken);
         var bytes = PendingCommand.BytesOf(command);
         if (_space.Commands < _pace.MaxCommands && _space.TryTake(bytes))
-            return RunAsync(command, caller, cancellationToken);
+            return RunAsync(command, caller, after, cancellationToken);
         if (_shares.IsModest(command.Key.Span) && (_space.TryTake(bytes) || _space.TryTakeReserve(bytes, isUrgent: false)))
-            return RunAsync(command, caller, cancellationToken);
+            return RunAsync(command, caller, after, cancellationToken);
         if (IsUrgent(command.Table) && _space.TryTakeReserve(bytes))
-            return RunAsync(command, caller, cancellationToken);
+            return RunAsync(command, caller, after, cancellationToken);
 
         using (var activity = Tracing.StartProposal(_options.Name, command))
         {
@@ -135,7 +137,7 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
 
     /// <summary>Runs a command that has its space in the queue.</summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    private async ValueTask<CommandResult> RunAsync(Command command, CallerNumber? caller, CancellationToken cancellationToken)
+    private async ValueTask<CommandResult> RunAsync(Command command, CallerNumber? caller, Task? after, CancellationToken cancellationToken)
     {
         using var activity = Tracing.StartProposal(_options.Name, command);
         var began = _time.GetTimestamp();
@@ -145,6 +147,12 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
         var share = _shares.Enter(command.Key.Span);
         try
         {
+            if (after is not null && deadline > began)
+            {
+                await after.WaitAsync(_time.GetElapsedTime(began, deadline), _time, cancellationToken)
+                    .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            }
+
             while (true)
             {
                 var pending = Register(command, began, deadline, activity, caller);
@@ -281,7 +289,8 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
         return true;
     }
 
-    private bool IsUrgent(string table) => _options.Tables.Any(one => one is IUrgentTable && one.Name == table);
+    private bool IsUrgent(string table) =>
+        table == VersionTable.TableName || _options.Tables.Any(one => one is IUrgentTable && one.Name == table);
 
     private long NewDeadline() => _time.GetTimestamp() + (long)(_options.ProposalTimeout.TotalSeconds * _time.TimestampFrequency);
 

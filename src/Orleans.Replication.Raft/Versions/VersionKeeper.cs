@@ -15,6 +15,10 @@ namespace Orleans.Replication.Raft.Versions;
 /// a new group, and otherwise after <see cref="RaftOptions.UpgradeHoldTime"/>. After the rise, each member marks its
 /// folder, so that older software refuses it.
 /// </summary>
+/// <remarks>
+/// The rise to <see cref="ClusterVersions.Oldest"/> waits for nothing but a majority. Any member proposes it, because the leader
+/// may have a release that would wait.
+/// </remarks>
 /// <param name="isNew">True if this member founds the group now, so that there is no release to go back to.</param>
 /// <param name="markFolder">Writes a version to the folders of this member.</param>
 internal sealed partial class VersionKeeper(
@@ -26,6 +30,10 @@ internal sealed partial class VersionKeeper(
     private readonly Wakeup _wakeup = new(time);
     private readonly UpgradeHold _hold = new(time);
     private volatile IReadOnlyList<VersionReport> _reports = [];
+    private readonly Lock _lock = new();
+
+    /// <summary>Completes when the group has the required version; null while no command waits for that.</summary>
+    private TaskCompletionSource? _risen;
     private bool _hasSeenOlder;
     private bool _hasLoggedHold;
 
@@ -40,8 +48,10 @@ internal sealed partial class VersionKeeper(
     /// <summary>True while the version of a new group is about to rise without a hold time.</summary>
     public bool RisesAtOnce => IsBehind && !_hasSeenOlder && isNew();
 
-    /// <summary>True while this group has not followed a rise of the group that decides the version.</summary>
-    public bool MustFollow => IsBehind && options.FollowedVersion?.Invoke() > table.Current;
+    /// <summary>True while this group is below the oldest version, or below that of the group which decides the version.</summary>
+    private bool MustFollow => IsBehind && Required > table.Current;
+
+    private int Required => Math.Max(ClusterVersions.Oldest, options.FollowedVersion?.Invoke() ?? 0);
 
     private bool IsBehind => table.Current < options.NewestVersion;
 
@@ -50,7 +60,7 @@ internal sealed partial class VersionKeeper(
     /// <summary>Runs until the version is the newest one and the folder is marked, or until the token is cancelled.</summary>
     public async Task RunAsync(CancellationToken cancellationToken)
     {
-        table.Changed += _wakeup.Signal;
+        table.Changed += OnChanged;
         engine.LeadershipChanged += _wakeup.Signal;
         try
         {
@@ -59,8 +69,9 @@ internal sealed partial class VersionKeeper(
         }
         finally
         {
-            table.Changed -= _wakeup.Signal;
+            table.Changed -= OnChanged;
             engine.LeadershipChanged -= _wakeup.Signal;
+            ReleaseCommands();
         }
     }
 
@@ -68,8 +79,8 @@ internal sealed partial class VersionKeeper(
     /// <param name="membersOnly">True ignores <see cref="RaftGroupOptions.OtherProcesses"/>.</param>
     public async Task<int> RaiseAsync(bool membersOnly, CancellationToken cancellationToken)
     {
-        if (options.FollowedVersion is { } followed)
-            return await ProposeAsync(followed(), cancellationToken).ConfigureAwait(false);
+        if (options.FollowedVersion is not null)
+            return await ProposeAsync(Required, cancellationToken).ConfigureAwait(false);
         if (IsBehind && FindObstacles(await AskAllAsync(membersOnly, cancellationToken).ConfigureAwait(false)) is [_, ..] obstacles)
         {
             var reasons = obstacles.Select(process =>
@@ -83,23 +94,35 @@ internal sealed partial class VersionKeeper(
     }
 
     /// <summary>
-    /// Follows a rise, and then proposes a command. The command may need the new version, and its caller cannot know that this
-    /// group is a moment late.
+    /// Returns a task that a command must wait for; null if the group has the required version. The command may need that
+    /// version, and its caller cannot know that this group is a moment late.
     /// </summary>
-    public async ValueTask<CommandResult> FollowAndProposeAsync(
-        Command command, CallerNumber? caller, CancellationToken cancellationToken)
+    public Task? RequestDueRise()
     {
-        try
+        if (!MustFollow)
+            return null;
+        lock (_lock)
         {
-            await RaiseAsync(membersOnly: true, cancellationToken).ConfigureAwait(false);
+            _risen ??= new(TaskCreationOptions.RunContinuationsAsynchronously);
+            _wakeup.Signal();
+            return MustFollow ? _risen.Task : null;
         }
-        catch (RaftException e)
-        {
-            // The caller needs the outcome of its own command.
-            LogRetry(e, options.Name);
-        }
+    }
 
-        return await proposer.ProposeAsync(command, cancellationToken, caller).ConfigureAwait(false);
+    private void OnChanged()
+    {
+        if (!MustFollow)
+            ReleaseCommands();
+        _wakeup.Signal();
+    }
+
+    private void ReleaseCommands()
+    {
+        lock (_lock)
+        {
+            _risen?.SetResult();
+            _risen = null;
+        }
     }
 
     /// <returns>True if there is nothing more to do.</returns>
@@ -107,16 +130,19 @@ internal sealed partial class VersionKeeper(
     {
         try
         {
-            if (IsBehind && engine.IsAdmitted && engine.Role != RaftRole.Removed && (isDue || Leads))
+            var isMember = engine.IsAdmitted && engine.Role != RaftRole.Removed;
+            if (isMember && MustFollow && engine.Leader is not null && (isDue || Leads || _risen is not null))
+                await ProposeAsync(Required, cancellationToken).ConfigureAwait(false);
+            if (MustFollow)
+                return false;
+            ReleaseCommands();
+            if (isMember && IsBehind && options.FollowedVersion is null && (isDue || Leads))
                 await RaiseIfReadyAsync(cancellationToken).ConfigureAwait(false);
             var version = table.Current;
-            if (version > ClusterVersions.Unstated)
-            {
-                // The timers of all groups share a thread, which must not wait for the disk.
-                await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
-                markFolder(version);
-            }
 
+            // The timers of all groups share a thread, which must not wait for the disk.
+            await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+            markFolder(version);
             return version == options.NewestVersion;
         }
         catch (Exception e) when (!cancellationToken.IsCancellationRequested)
@@ -128,13 +154,6 @@ internal sealed partial class VersionKeeper(
 
     private async Task RaiseIfReadyAsync(CancellationToken cancellationToken)
     {
-        if (options.FollowedVersion is { } followed)
-        {
-            if (Leads)
-                await ProposeAsync(followed(), cancellationToken).ConfigureAwait(false);
-            return;
-        }
-
         var mayRiseAtOnce = !_hasSeenOlder && isNew();
         var reports = _reports = await AskAllAsync(membersOnly: mayRiseAtOnce, cancellationToken).ConfigureAwait(false);
         _hasSeenOlder |= reports.Any(report => report.Speaks < options.NewestVersion);
@@ -159,7 +178,8 @@ internal sealed partial class VersionKeeper(
         var result = await proposer.ProposeAsync(VersionTable.Raise(version), cancellationToken).ConfigureAwait(false);
         if (result.Status != CommandStatus.Ok)
             throw new GroupUnavailableException($"The leader does not speak cluster version {version}. Nothing was changed.");
-        LogRisen(options.FollowedVersion is null ? LogLevel.Information : LogLevel.Debug, options.Name, version);
+        var isNotable = options.FollowedVersion is null && (version == options.NewestVersion || !isNew());
+        LogRisen(isNotable ? LogLevel.Information : LogLevel.Debug, options.Name, version);
         return table.Current;
     }
 

@@ -7,9 +7,6 @@ namespace Orleans.Replication.Raft.Wire;
 /// </summary>
 internal sealed class ConnectionProgress(TimeProvider time)
 {
-    /// <summary>The speed that is assumed for a peer that sends no notices: half of 1 Mbit/s.</summary>
-    private const double SlowestBytesPerSecond = 64 << 10;
-
     /// <summary>The requests that were written and are not known to have arrived, in the order of the stream.</summary>
     private readonly Queue<PendingRequest> _underWay = [];
 
@@ -19,22 +16,12 @@ internal sealed class ConnectionProgress(TimeProvider time)
     /// <summary>When a part of a slow answer last arrived. All other answers wait behind it.</summary>
     private long _answerMovedAt = long.MinValue;
 
-    /// <summary>The sum of <see cref="PendingRequest.UnreportedBytes"/> in <see cref="_underWay"/>.</summary>
-    private long _unreportedBytes;
-    private bool _hasNotices;
-
-    private TimeSpan Allowance => _hasNotices ? TimeSpan.Zero : TimeSpan.FromSeconds(_unreportedBytes / SlowestBytesPerSecond);
-
     public void OnConnected() => _movedAt = time.GetTimestamp();
 
-    public void OnWritten(PendingRequest pending)
-    {
-        _underWay.Enqueue(pending);
-        _unreportedBytes += pending.UnreportedBytes;
-    }
+    public void OnWritten(PendingRequest pending) => _underWay.Enqueue(pending);
 
     /// <summary>Called when the peer reports that it has received another part of a message.</summary>
-    public void OnNotice() => (_movedAt, _hasNotices) = (time.GetTimestamp(), true);
+    public void OnNotice() => _movedAt = time.GetTimestamp();
 
     public void OnPartOfAnswer() => _answerMovedAt = time.GetTimestamp();
 
@@ -52,7 +39,6 @@ internal sealed class ConnectionProgress(TimeProvider time)
             if (first.IsLarge)
                 _movedAt = now;
             (first.HasArrived, first.ProgressedAt) = (true, Math.Max(first.ProgressedAt, _movedAt));
-            _unreportedBytes -= first.UnreportedBytes;
         }
 
         _movedAt = now;
@@ -62,7 +48,7 @@ internal sealed class ConnectionProgress(TimeProvider time)
     public TimeSpan TimeLeft(PendingRequest pending, TimeSpan limit)
     {
         var progressedAt = Math.Max(pending.ProgressedAt, _answerMovedAt);
-        return pending.HasArrived ? limit - Since(progressedAt) : limit + Allowance - Since(Math.Max(progressedAt, _movedAt));
+        return limit - Since(pending.HasArrived ? progressedAt : Math.Max(progressedAt, _movedAt));
     }
 
     private PendingRequest? FindUnderWay(ulong id) => _underWay.FirstOrDefault(pending => pending.Request.Id == id);

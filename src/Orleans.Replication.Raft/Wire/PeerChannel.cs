@@ -30,9 +30,6 @@ internal sealed class PeerChannel(
 
     public string PeerId => link.PeerId;
 
-    /// <summary>The cluster version of the group; null for a channel without a group.</summary>
-    public int? Version => version?.Invoke();
-
     /// <inheritdoc cref="SharedConnection.RoundTrip"/>
     public TimeSpan? RoundTrip => link.RoundTrip;
 
@@ -41,9 +38,6 @@ internal sealed class PeerChannel(
 
     /// <summary>True while a request that did not fit into the link has no answer. Later ones could overtake it.</summary>
     public bool IsSendingPieces => Volatile.Read(ref _inPieces) > 0;
-
-    /// <summary>True if the peer may be of a release that knows neither pieces nor notices.</summary>
-    private bool MayBeOld => version?.Invoke() < PieceSender.SinceVersion;
 
     /// <summary>Sends a request, and waits for the answer.</summary>
     /// <param name="request">The request.</param>
@@ -134,7 +128,7 @@ internal sealed class PeerChannel(
     private async ValueTask<ChannelResponse> CallLargeAsync(
         ChannelRequest request, int bytes, TimeSpan timeout, CancellationToken cancellationToken)
     {
-        if (link.Pace.TryBeginWhole(bytes, force: version is null || MayBeOld))
+        if (link.Pace.TryBeginWhole(bytes, force: version is null))
             return await CallWholeAsync(request, bytes, timeout, cancellationToken).ConfigureAwait(false);
         Interlocked.Increment(ref _inPieces);
         try
@@ -214,7 +208,7 @@ internal sealed class PeerChannel(
 
     /// <summary>Records whether the peer has accepted the channel.</summary>
     /// <exception cref="PeerUnavailableException">
-    /// The peer is too old for the group. Software of version 2 does not know this, so its answer must not count (SAFETY 15).
+    /// The peer is too old for the group. It may not know this, so its answer must not count (SAFETY 15).
     /// </exception>
     private void Accept(Opening opening, ChannelRequest request, ChannelResponse response)
     {
@@ -222,8 +216,8 @@ internal sealed class PeerChannel(
         if (isAnswer && request.Open is not null)
             opening.Speaks = ClusterVersions.Of(response.Speaks);
         opening.IsAccepted = response.Refused.Length == 0 && opening.Speaks > 0;
-        if (isAnswer && version?.Invoke() is { } needed && needed > opening.Speaks)
-            throw new PeerUnavailableException($"{ClusterVersions.RefuseOlder($"Peer {PeerId}", opening.Speaks, needed)}.");
+        if (isAnswer && version?.Invoke() is { } current && opening.Speaks < Math.Max(current, ClusterVersions.Oldest))
+            throw new PeerUnavailableException($"{ClusterVersions.RefuseOlder($"Peer {PeerId}", opening.Speaks, current)}.");
     }
 
     private Opening Open()
@@ -244,7 +238,6 @@ internal sealed class PeerChannel(
         {
             Limit = limit,
             IsLarge = largeBytes > 0,
-            UnreportedBytes = largeBytes > 0 && MayBeOld ? largeBytes : 0,
         };
         opening.Connection.Send(pending);
 

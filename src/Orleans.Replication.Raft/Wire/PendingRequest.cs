@@ -23,9 +23,6 @@ internal sealed class PendingRequest(ChannelRequest request) : TaskCompletionSou
     /// <summary>True if smaller requests may overtake this one.</summary>
     public bool IsLarge { get; init; }
 
-    /// <summary>The size of a large request to a peer that may be too old to report its arrival; otherwise 0.</summary>
-    public int UnreportedBytes { get; init; }
-
     /// <summary>
     /// True if the peer's work counts as progress. Not for votes and heartbeats: a member that is slow must not delay an election
     /// (SAFETY S8).

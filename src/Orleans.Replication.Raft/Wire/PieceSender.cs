@@ -13,9 +13,6 @@ namespace Orleans.Replication.Raft.Wire;
 /// <param name="call">Sends a piece before it returns its task. The result is the number of bytes that the peer has.</param>
 internal sealed class PieceSender(LinkPace pace, Func<Piece, Task<uint>> call)
 {
-    /// <summary>The first cluster version whose members accept pieces.</summary>
-    public const int SinceVersion = 3;
-
     /// <returns>The small request to send instead. It refers to the body.</returns>
     /// <exception cref="PeerUnavailableException">The peer does not have the whole body.</exception>
     public async Task<ChannelRequest> SendAsync(ChannelRequest request)

@@ -29,17 +29,12 @@ internal sealed class RaftChannel(PeerChannel channel) : IAsyncDisposable
     /// <summary>Never disposed, because callers that still wait for it would wait forever.</summary>
     private readonly SemaphoreSlim _turn = new(1, 1);
 
-    /// <summary>
-    /// The round trip to the peer. Null if it is unknown, or if the peer may know only <see cref="Turn.Alone"/>.
-    /// </summary>
-    public TimeSpan? RoundTrip => channel.Version >= Overlap.SinceVersion ? channel.RoundTrip : null;
+    /// <summary>The round trip to the peer; null if it is unknown.</summary>
+    public TimeSpan? RoundTrip => channel.RoundTrip;
 
     /// <inheritdoc cref="LinkPace.RoundTrip"/>
-    /// <remarks>
-    /// Also known for a learner, whose other answers all wait for its disk. Null if the peer may know only
-    /// <see cref="Turn.Alone"/>, since no heartbeat could then pass a large message.
-    /// </remarks>
-    public TimeSpan? PieceRoundTrip => channel.Version >= Overlap.SinceVersion ? channel.PieceRoundTrip : null;
+    /// <remarks>Also known for a learner, whose other answers all wait for its disk.</remarks>
+    public TimeSpan? PieceRoundTrip => channel.PieceRoundTrip;
 
     /// <inheritdoc cref="PeerChannel.IsSendingPieces"/>
     public bool IsSendingPieces => channel.IsSendingPieces;

@@ -5,7 +5,7 @@ using Orleans.Replication.Providers.States;
 namespace Orleans.Replication.Recipes;
 
 /// <summary>
-/// The data of a recipe that earlier releases store as one state. The first write from cluster version 3 on converts it into the
+/// The data of a recipe that earlier releases store as one state. The first write converts it into the
 /// dictionary with the same name. For one activation; not thread-safe.
 /// </summary>
 /// <remarks>
@@ -13,17 +13,14 @@ namespace Orleans.Replication.Recipes;
 /// state. So any number of silos may convert at once, and the next write continues after a crash. Until the mark is written, reads use the
 /// state, and only copies are written to the dictionary. An operator may load a whole state over the mark at any time, so each
 /// use of the dictionary checks the mark.
-/// <para>From cluster version 5 on, the transaction that adds the first item writes the mark, and the one that removes
-/// the last
-/// item deletes it. Its version then changes often, so a change checks it with an operation, which never
-/// conflicts.</para>
+/// <para>The transaction that adds the first item writes the mark, and the one that removes the last item deletes it. Its version
+/// changes often, so a change checks it with an operation, which never conflicts.</para>
 /// </remarks>
 /// <param name="whole">The state.</param>
 /// <param name="group">The group of the state.</param>
-/// <param name="hasCollections">Returns true once this silo knows that the cluster has version 3.</param>
 /// <param name="logger">Receives the reason why a state stays whole.</param>
 internal sealed class ConvertedState<TState, TKey, TValue>(
-    IReplicatedState<TState> whole, IReplicationGroup group, Func<bool> hasCollections, ILogger logger)
+    IReplicatedState<TState> whole, IReplicationGroup group, ILogger logger)
     where TState : class, IWholeState<TState, TKey, TValue>, new()
 {
     private const int ItemsInTransaction = 256;
@@ -45,12 +42,9 @@ internal sealed class ConvertedState<TState, TKey, TValue>(
         : this(
             whole,
             services.GetRequiredService<IReplicationGroup>(),
-            services.HasCollections,
-            services.GetRequiredService<ILoggerFactory>().CreateLogger("Orleans.Replication.Recipes")) =>
-        DeletesMarks = services.DeletesEmptyStates;
-
-    /// <summary>Returns true once this silo knows that the cluster has version 5.</summary>
-    public Func<bool> DeletesMarks { get; init; } = () => false;
+            services.GetRequiredService<ILoggerFactory>().CreateLogger("Orleans.Replication.Recipes"))
+    {
+    }
 
     public IReplicatedDictionary<TKey, TValue> Items { get; } =
         group.GetDictionary(new DictionaryReference<TKey, TValue>(whole.Reference.Grain, whole.Reference.StateName, whole.Reference.Group));
@@ -69,7 +63,7 @@ internal sealed class ConvertedState<TState, TKey, TValue>(
 
         var (state, version) = await whole.ReadVersionedAsync(consistency);
         _mark = state.Phase == ConversionPhase.Converted ? version : 0;
-        _isMissing = version == 0 && hasCollections();
+        _isMissing = version == 0;
         return _mark == 0 && !_isMissing ? ofState(state) : await ofItems(Items);
     }
 
@@ -81,18 +75,16 @@ internal sealed class ConvertedState<TState, TKey, TValue>(
         {
             // The first attempt assumes that no whole state exists. That saves a read and a commit for each new
             // dictionary.
-            var deletesMarks = DeletesMarks();
-            var mayBeWhole = !deletesMarks || isFrozen || _staysWhole;
-            if (_mark == 0 && mayBeWhole && (isFrozen || (!_staysWhole && hasCollections())))
+            var mayBeWhole = isFrozen || _staysWhole;
+            if (_mark == 0 && isFrozen)
                 await (_converting.IsCompleted ? _converting = ConvertAsync() : _converting);
             try
             {
-                return _mark == 0 && mayBeWhole
-                    ? await whole.ApplyAsync(onState) : await onItems(new(this, deletesMarks ? null : _mark));
+                return _mark == 0 && mayBeWhole ? await whole.ApplyAsync(onState) : await onItems(new(this));
             }
             catch (OperationRejectedException error) when (error.ErrorType == typeof(StateIsFrozenException).FullName)
             {
-                // Another silo has learned of the version first.
+                // Another silo converts the state.
             }
             catch (Exception error) when (
                 error is MarkReplacedException
@@ -171,13 +163,6 @@ internal sealed class ConvertedState<TState, TKey, TValue>(
 
     private GroupTransaction At(long version) => new GroupTransaction().Require(whole.Reference, version);
 
-    private async ValueTask<TransactionResult> TransactAsync(GroupTransaction change, long mark)
-    {
-        // Of the two conditions that a change can have, only that of the mark expects a version above 0.
-        var result = await group.TransactAsync(change);
-        return result.Conflicts.Any(conflict => conflict.ExpectedVersion == mark) ? throw new MarkReplacedException() : result;
-    }
-
     private async ValueTask<TResult> ApplyAndMarkAsync<TResult>(IDictionaryOperation<TKey, TValue, TResult> operation) =>
         (await group.TransactAsync(new GroupTransaction()
             .Apply(whole.Reference, new RequireMark<TState>())
@@ -185,21 +170,12 @@ internal sealed class ConvertedState<TState, TKey, TValue>(
             .Apply(whole.Reference, new KeepMark<TState>()))).ResultOf(step);
 
     /// <summary>Changes the dictionary, on the condition that no whole state has replaced the mark.</summary>
-    /// <param name="owner">The data.</param>
-    /// <param name="mark">The version of the mark; null if marks come and go with the items.</param>
-    internal readonly struct MarkedItems(ConvertedState<TState, TKey, TValue> owner, long? mark)
+    internal readonly struct MarkedItems(ConvertedState<TState, TKey, TValue> owner)
     {
-        public async ValueTask<TResult> ApplyAsync<TResult>(IDictionaryOperation<TKey, TValue, TResult> operation) =>
-            mark is { } version
-            ? (await owner.TransactAsync(
-                owner.At(version).Apply(owner.Items.Reference, operation, out var step), version)).ResultOf(step)
-            : await owner.ApplyAndMarkAsync(operation);
+        public ValueTask<TResult> ApplyAsync<TResult>(IDictionaryOperation<TKey, TValue, TResult> operation) =>
+            owner.ApplyAndMarkAsync(operation);
 
-        public async ValueTask<bool> TryAddAsync(TKey key, TValue value) => mark is { } version
-            ? (await owner.TransactAsync(
-                owner.At(version).Require(owner.Items.Reference, key, 0).Set(owner.Items.Reference, key, value), version))
-                    .Committed
-            : await owner.ApplyAndMarkAsync(new AddItem<TKey, TValue>(key, value));
+        public ValueTask<bool> TryAddAsync(TKey key, TValue value) => owner.ApplyAndMarkAsync(new AddItem<TKey, TValue>(key, value));
     }
 }
 

@@ -3,7 +3,7 @@ using Orleans.Replication.Providers.States;
 
 namespace Orleans.Replication.Recipes;
 
-// The map as one state, as earlier releases store it. It is used until the cluster has collections (ConvertedState).
+// The map as one state, as earlier releases store it. The first write converts it (ConvertedState).
 
 [GenerateSerializer, Immutable, Alias("Orleans.Replication.Recipes.MapState`1")]
 internal sealed record MapState<TValue> : IWholeState<MapState<TValue>, string, MapItem<TValue>>

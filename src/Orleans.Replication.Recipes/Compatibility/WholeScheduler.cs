@@ -4,7 +4,7 @@ using WorkKey = (Orleans.Replication.Recipes.WorkPart Part, System.DateTimeOffse
 
 namespace Orleans.Replication.Recipes;
 
-// The scheduler as one state, as earlier releases store it. It is used until the cluster has collections (ConvertedState).
+// The scheduler as one state, as earlier releases store it. The first write converts it (ConvertedState).
 
 [GenerateSerializer, Immutable, Alias("Orleans.Replication.Recipes.SchedulerState")]
 internal sealed record SchedulerState : IWholeState<SchedulerState, WorkKey, WorkEntry>

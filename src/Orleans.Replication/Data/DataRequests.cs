@@ -44,19 +44,12 @@ internal sealed partial class DataRequests(
             };
         var reader = await listing.OpenAsync(cancellationToken).ConfigureAwait(false);
         var cluster = services.GetRequiredService<IReplicationHost>().GetGroup(ReplicationGroups.Default);
-        var canStage = cluster.ClusterVersion >= ReplacementTable.SinceVersion;
-        var writer = new EntryWriter(reader, routes, cluster.Settings.MaxCommandBytes, canStage, time)
-        {
-            HasTokenFloor = cluster.ClusterVersion >= TokenFloorTable.SinceVersion,
-        };
+        var writer = new EntryWriter(reader, routes, cluster.Settings.MaxCommandBytes, time);
         call.MayHaveChanged = request is { Read: null, Decode: null, Revert: null or { Deletes: true }, RevertMembers: null or { Writes: true } };
         switch (request.KindCase)
         {
             case DataRequest.KindOneofCase.Read or DataRequest.KindOneofCase.Decode:
                 var read = request.Read ?? request.Decode!;
-
-                // Before that version, the lines may go to a silo that does not know these fields.
-                read.KnowsChecks &= cluster.ClusterVersion >= LineCheck.Since;
                 var destination = new ChunkStream(answer.SendAsync);
                 await using (destination.ConfigureAwait(false))
                 {
@@ -93,8 +86,7 @@ internal sealed partial class DataRequests(
                 await SendKeysAsync(members.Planned).ConfigureAwait(false);
                 return merged;
             case DataRequest.KindOneofCase.Raise:
-                await new ImportClock(reader.Map, routes, writer, time, services).RaiseAsync(request.Raise, cancellationToken)
-                    .ConfigureAwait(false);
+                await new ImportClock(reader.Map, routes, writer, time).RaiseAsync(request.Raise, cancellationToken).ConfigureAwait(false);
                 if (request.Raise.CheckedTimeTicks == 0)
                     LogImport(call.Peer, request.Raise.Groups);
                 return new();

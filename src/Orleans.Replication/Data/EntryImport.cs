@@ -52,17 +52,6 @@ internal sealed class EntryImport(ImportRequest request, EntryReader reader, Ent
     /// <exception cref="RpcException">An entry does not have the etag of the request.</exception>
     public async Task<ImportReply> RunAsync(List<DecodedEntry> entries, CancellationToken cancellationToken)
     {
-        // A tool of release 0.2.0 does not pass a staged copy on to its next batch.
-        if (!request.HasCopy && MayReplace && entries is [.., { Head: null } large])
-            throw new RpcException(FailureKind.Rejected, $"To replace the large entry {large.Id}, update the tool.");
-        if (!request.Writes && MayReplace && !writer.CanStage)
-        {
-            await Parallel.ForEachAsync(
-                entries.Where(entry => entry is { Place.Layout.HasParts: true, PartsBefore: 0 }),
-                new ParallelOptions { MaxDegreeOfParallelism = MaxParallel, CancellationToken = cancellationToken },
-                writer.RequireReplaceableAsync).ConfigureAwait(false);
-        }
-
         var due = request.IfUnchanged ? await SiftAsync(entries, cancellationToken).ConfigureAwait(false) : entries;
         if (request.Writes)
             await WriteAsync(due, cancellationToken).ConfigureAwait(false);

@@ -15,8 +15,7 @@ internal sealed record EntryPlace(RecordLayout Layout, string Group, byte[] Head
 /// replaced through a <see cref="StagedCopy"/>. A large entry that is new needs no copy: its parts are written first, each on the
 /// condition that there is no head, and the head last.
 /// </summary>
-/// <param name="canStage">False before the cluster version has staged copies.</param>
-internal sealed class EntryWriter(EntryReader reader, DataRoutes routes, int maxCommandBytes, bool canStage, TimeProvider time)
+internal sealed class EntryWriter(EntryReader reader, DataRoutes routes, int maxCommandBytes, TimeProvider time)
 {
     /// <summary>The bytes of a load command without its records.</summary>
     private const int CommandOverheadBytes = 128;
@@ -24,16 +23,11 @@ internal sealed class EntryWriter(EntryReader reader, DataRoutes routes, int max
     /// <summary>A command deletes at most this many parts, so that it does not delay the group.</summary>
     private const int MaxDeleted = 4096;
 
-    /// <summary>Each write or sweep changes the head. A replacement outlasts this many, unless a staged copy can hold them.</summary>
+    /// <summary>A merge outlasts this many changes of the head.</summary>
     private const int MaxAttempts = 16;
 
     private const int MaxTombstonesAtOnce = 128;
     private const int MaxWithPartsAtOnce = 16;
-
-    public bool CanStage => canStage;
-
-    /// <summary>False before the cluster version has the <see cref="TokenFloorTable"/>.</summary>
-    public bool HasTokenFloor { get; init; }
 
     /// <summary>The maximum size of the records of one command.</summary>
     public int MaxBytes => maxCommandBytes - CommandOverheadBytes;
@@ -80,16 +74,6 @@ internal sealed class EntryWriter(EntryReader reader, DataRoutes routes, int max
         }
     }
 
-    /// <summary>Refuses an overwrite that would need a staged copy.</summary>
-    public async ValueTask RequireReplaceableAsync(DecodedEntry entry, CancellationToken cancellationToken)
-    {
-        if (await FindAsync(entry.Place, cancellationToken).ConfigureAwait(false) is not null
-            && (entry.Head is null || await PlanAsync(entry.Place, entry.Parts, entry.Head, 0, cancellationToken).ConfigureAwait(false) is null))
-        {
-            throw TooLarge($"Line {entry.Line}: {entry.Id}");
-        }
-    }
-
     /// <summary>Replaces an entry whose parts are all here.</summary>
     /// <param name="head">The new head; null to delete the entry.</param>
     /// <param name="expected">The version of the head; 0 if there must be none; null for any.</param>
@@ -99,28 +83,17 @@ internal sealed class EntryWriter(EntryReader reader, DataRoutes routes, int max
         EntryPlace place, IReadOnlyList<LoadedRecord> parts, ReadOnlyMemory<byte>? head, long? expected,
         CancellationToken cancellationToken)
     {
-        for (var attempt = 1; attempt == 1 || !canStage; attempt++)
+        var version = expected ?? (await FindAsync(place, cancellationToken).ConfigureAwait(false))?.Version ?? 0;
+        if (await PlanAsync(place, parts, head, version, cancellationToken).ConfigureAwait(false) is { } all)
         {
-            var version = expected ?? (await FindAsync(place, cancellationToken).ConfigureAwait(false))?.Version ?? 0;
-            if (await PlanAsync(place, parts, head, version, cancellationToken).ConfigureAwait(false) is not { } all)
-                break;
             if (await TryWriteAsync(place, all, cancellationToken).ConfigureAwait(false))
                 return true;
-            if (expected is not null || attempt == MaxAttempts)
+            if (expected is not null)
                 return false;
         }
 
-        if (head is not null || canStage)
-        {
-            return await BeginAsync(place, parts, expected, cancellationToken).ConfigureAwait(false) is { } copy
-                && await EndAsync(place, copy, head, parts.Count, expected, cancellationToken).ConfigureAwait(false);
-        }
-
-        // Without its head, the entry is gone, also if a new one keeps some former parts from being deleted.
-        if (!await TryWriteAsync(place, [LoadedRecord.Delete(place.Head, expected)], cancellationToken).ConfigureAwait(false))
-            return false;
-        await DeleteLooseAsync(place, cancellationToken).ConfigureAwait(false);
-        return true;
+        return await BeginAsync(place, parts, expected, cancellationToken).ConfigureAwait(false) is { } copy
+            && await EndAsync(place, copy, head, parts.Count, expected, cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>Like <see cref="ReplaceAsync"/>, for an entry of one record with tokens in its value.</summary>
@@ -136,7 +109,7 @@ internal sealed class EntryWriter(EntryReader reader, DataRoutes routes, int max
             if (former.Version != (expected ?? former.Version))
                 return false;
             var (merged, guard) = former.Version != 0 ? (merge(head, former), null)
-                : HasTokenFloor && HasHolders(head, merge)
+                : HasHolders(head, merge)
                     ? await MergeDeletedAsync(entry, merge, cancellationToken).ConfigureAwait(false)
                 : (head, null);
             var record = new LoadedRecord(place.Head, merged, 0, former.Version);
@@ -166,14 +139,12 @@ internal sealed class EntryWriter(EntryReader reader, DataRoutes routes, int max
             return null;
 
         // Parts without a head may be those of another import that still runs.
-        if (canStage && (expected != 0 || !place.Layout.IgnoresLooseParts
-            || await PartsOf(place, cancellationToken).AnyAsync(cancellationToken).ConfigureAwait(false)))
+        if (expected != 0 || !place.Layout.IgnoresLooseParts
+            || await PartsOf(place, cancellationToken).AnyAsync(cancellationToken).ConfigureAwait(false))
         {
             return await StageAsync(CopyOf(place, 0), parts, cancellationToken).ConfigureAwait(false);
         }
 
-        if (version != 0 || !place.Layout.IgnoresLooseParts)
-            throw TooLarge("An entry");
         return await DeleteLooseAsync(place, cancellationToken).ConfigureAwait(false)
             ? await ContinueAsync(place, 0, parts, cancellationToken).ConfigureAwait(false)
             : null;
@@ -227,11 +198,6 @@ internal sealed class EntryWriter(EntryReader reader, DataRoutes routes, int max
 
     /// <summary>Drops the staged copy of a large entry, in place of <see cref="EndAsync"/>.</summary>
     public Task AbandonAsync(EntryPlace place, long copy) => CopyOf(place, copy).AbandonAsync();
-
-    private static RpcException TooLarge(string entry) => new(
-        FailureKind.Rejected,
-        $"{entry} is too large to be replaced in one command, and is unchanged. That needs cluster version "
-        + $"{ReplacementTable.SinceVersion}: 'status' shows what the rise waits for.");
 
     private static async Task<long> StageAsync(StagedCopy copy, IReadOnlyList<LoadedRecord> parts, CancellationToken cancellationToken)
     {

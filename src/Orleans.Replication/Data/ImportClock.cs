@@ -6,7 +6,7 @@ using Orleans.Replication.Network.Rpc;
 namespace Orleans.Replication.Data;
 
 /// <summary>Raises the counters and times of groups to those of an import's source.</summary>
-internal sealed class ImportClock(DataMap map, DataRoutes routes, EntryWriter writer, TimeProvider time, IServiceProvider services)
+internal sealed class ImportClock(DataMap map, DataRoutes routes, EntryWriter writer, TimeProvider time)
 {
     /// <summary>
     /// How far an import may put a group's time ahead of this silo's clock. All items, locks and leases of the group can
@@ -20,7 +20,6 @@ internal sealed class ImportClock(DataMap map, DataRoutes routes, EntryWriter wr
     private IEnumerable<string> AllGroups =>
         map.Providers.SelectMany(provider => provider.Groups).Concat(map.StreamGroups).Append(ReplicationGroups.Default).Distinct();
 
-    /// <exception cref="ArgumentException">The tokens of a provider cannot rise. No group was changed.</exception>
     /// <exception cref="RpcException">The time is too far ahead. No group was changed.</exception>
     public async Task RaiseAsync(RaiseRequest request, CancellationToken cancellationToken)
     {
@@ -49,8 +48,6 @@ internal sealed class ImportClock(DataMap map, DataRoutes routes, EntryWriter wr
                 behind.Add(group);
         }
 
-        if (request is { IsExport: true, Groups.Count: > 0 } && await IsForeignAsync(request, cancellationToken).ConfigureAwait(false))
-            await CheckProvidersAsync(request.Counter, cancellationToken).ConfigureAwait(false);
         if (mayBeForeign)
             await RaiseOthersAsync(request, cancellationToken).ConfigureAwait(false);
         foreach (var group in request.CheckedTimeTicks == 0 ? behind : [])
@@ -68,10 +65,6 @@ internal sealed class ImportClock(DataMap map, DataRoutes routes, EntryWriter wr
             .ConfigureAwait(false);
         return isForeign;
     }
-
-    private Task CheckProvidersAsync(long counter, CancellationToken cancellationToken) => ForEachAsync(
-        map.Catalog.Entries.Select(entry => entry.Name),
-        name => DataKinds.Of(name)?.CheckImportAsync(map.Catalog, name, counter, services, cancellationToken) ?? Task.CompletedTask);
 
     /// <summary>A loaded value may hold a token that another group issues here, for example that of a lock in another shard.</summary>
     private Task RaiseOthersAsync(RaiseRequest request, CancellationToken cancellationToken) =>

@@ -149,19 +149,11 @@ internal sealed class DataRoutes(IServiceProvider services, IOptions<RaftReplica
     public async Task<CatalogContent> ReadCatalogAsync(CancellationToken cancellationToken)
     {
         var (group, known) = (ClientOf(ReplicationGroups.Default), _view.Catalog);
-        try
-        {
-            var header = await group.FindAsync(CatalogTable.TableName, CatalogTable.HeaderKey, cancellationToken).ConfigureAwait(false);
-            if ((header?.Version ?? 0) == known.Version)
-                return known;
-            using var table = await group.ReadAsync(CatalogTable.TableName, [new(default, null)], cancellationToken).ConfigureAwait(false);
-            return CatalogTable.Read(table);
-        }
-        catch (ReplicationConfigurationException) when (!group.HasReplica)
-        {
-            // A silo of an earlier release has no such table. Every other cause, such as a wrong token, fails all calls.
+        var header = await group.FindAsync(CatalogTable.TableName, CatalogTable.HeaderKey, cancellationToken).ConfigureAwait(false);
+        if ((header?.Version ?? 0) == known.Version)
             return known;
-        }
+        using var table = await group.ReadAsync(CatalogTable.TableName, [new(default, null)], cancellationToken).ConfigureAwait(false);
+        return CatalogTable.Read(table);
     }
 
     private async Task RefreshAsync()

@@ -30,9 +30,6 @@ internal interface IGroupClient
     /// <summary>How many commands a caller that collects its writes should have under way.</summary>
     int Depth => 1;
 
-    /// <summary>True if the cluster version is known to have batches, of operations and of removals. Never throws.</summary>
-    bool TakesBatches => false;
-
     /// <summary>The time limit of <see cref="ProposeAsync"/>. Never throws.</summary>
     TimeSpan WriteTimeout => TimeSpan.MaxValue;
 

@@ -33,9 +33,6 @@ internal sealed class LocalGroupClient(RaftGroup group) : IGroupClient
     public int Depth => group.Started?.Reads.Overlap.Depth ?? 1;
 
     /// <inheritdoc/>
-    public bool TakesBatches => group.ClusterVersion >= IBatchingTable.SinceVersion;
-
-    /// <inheritdoc/>
     public TimeSpan WriteTimeout => group.ProposalTimeout;
 
     /// <inheritdoc/>

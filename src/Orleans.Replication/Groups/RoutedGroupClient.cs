@@ -42,8 +42,6 @@ internal sealed class RoutedGroupClient : IGroupClient
 
     public int Depth => Current.Depth;
 
-    public bool TakesBatches => _target.Client.TakesBatches;
-
     public TimeSpan WriteTimeout => _target.Client.WriteTimeout;
 
     public GroupMetrics? Metrics => _target.Client.Metrics;

@@ -34,7 +34,7 @@ internal sealed class LocalBuild(string? application, string? library, DateTimeO
             provider => new Publisher(provider.GetRequiredService<LocalBuild>(), isSilent: hasReplicas));
     }
 
-    /// <summary>Returns the build of a silo without a replica; null for any other silo, and for an earlier release.</summary>
+    /// <summary>Returns the build of a silo without a replica; null for any other silo.</summary>
     public static SiloBuild? FindIn(GrainManifest? manifest) =>
         SiloProperties.Find(manifest, Property) is { } text ? SiloBuild.Parser.ParseFrom(Convert.FromBase64String(text)) : null;
 

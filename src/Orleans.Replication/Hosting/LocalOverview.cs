@@ -20,9 +20,7 @@ internal sealed class LocalOverview(
 {
     private const int MaxBreaks = 20;
 
-    /// <summary>An earlier release runs its health checks before it answers.</summary>
     private static readonly TimeSpan MaxBuildWait = TimeSpan.FromSeconds(3);
-
     private static readonly TimeSpan MaxNameWait = TimeSpan.FromSeconds(3);
     private static readonly TimeSpan MaxWriteAge = TimeSpan.FromMinutes(5);
 
@@ -65,7 +63,7 @@ internal sealed class LocalOverview(
         var manifests = services.GetService<IClusterManifestProvider>()?.Current.Silos;
         var rows = services.GetService<IClusterMembershipService>()?.CurrentSnapshot.Members.Values ?? [];
 
-        // Members publish no build, and neither do earlier releases. Only the name tells these two apart.
+        // Members publish no build, and neither do silos without this library. Only the name tells these two apart.
         var others =
             from row in rows
             where row.Status is SiloStatus.Active or SiloStatus.ShuttingDown
@@ -135,9 +133,7 @@ internal sealed class LocalOverview(
                 PeerId = member.Id,
                 Name = answer?.Overview?.Name ?? member.Name ?? "",
                 Build = answer?.Overview?.Build,
-
-                // The first releases refuse the request as invalid.
-                IsSilent = answer is null or { Failure.Kind: not FailureKind.Invalid },
+                IsSilent = answer?.Overview is null,
             };
         })).ConfigureAwait(false);
         return AddSilosWithoutReplicas(members);

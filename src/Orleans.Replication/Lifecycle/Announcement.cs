@@ -2,7 +2,7 @@ using Orleans.Runtime;
 
 namespace Orleans.Replication.Lifecycle;
 
-/// <summary>Announces in a silo's manifest that it answers a kind of call. Silos of earlier releases do not.</summary>
+/// <summary>Announces in a silo's manifest that it answers a kind of call. Silos without the feature do not.</summary>
 internal sealed class Announcement(string property, string value = "true") : SiloProperties
 {
     /// <summary>False if the silo is known to lack the announcement. Its manifest is missing if it was never reached.</summary>

@@ -21,7 +21,7 @@ internal enum RefusalCode
 /// <summary>Keeps a <see cref="RefusalCode"/> in <see cref="Exception.HResult"/>, so that callers get the same types as ever.</summary>
 internal static class RefusalCodes
 {
-    /// <summary>Processes of release 0.2.0 know no codes. They send and look for this text instead: do not change it.</summary>
+    /// <summary>The refusal of a part of a batch has no code, so callers look for this text: do not change it.</summary>
     public const string MovingText = "is being moved to another group";
 
     /// <summary>The bits for a failure, and for a code that is not Microsoft's.</summary>

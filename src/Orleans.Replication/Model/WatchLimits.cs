@@ -8,7 +8,7 @@ namespace Orleans.Replication.Model;
 /// </summary>
 internal static class WatchLimits
 {
-    /// <summary>The watches of the application, beside one for each shard. Before cluster version 3: all watches.</summary>
+    /// <summary>The watches of the application, beside one for each shard.</summary>
     public const int Basic = 32;
 
     /// <summary>The number of shards in the settings, which all silos know from their start. Also works with invalid options.</summary>

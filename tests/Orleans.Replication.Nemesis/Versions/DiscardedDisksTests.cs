@@ -21,23 +21,17 @@ public sealed class DiscardedDisksTests : IAsyncDisposable
     private static CancellationToken Cancelled => TestContext.Current.CancellationToken;
 
     [Fact]
-    [Trait(Procedure.Trait, "operate/old-versions.md#discarded-disks-and-silos-of-070")]
-    public async Task The_old_silos_are_removed_one_by_one_and_the_next_rollout_needs_no_operator()
+    public async Task The_rollout_from_the_last_release_and_the_next_one_need_no_operator()
     {
-        var earlier = await EarlierBuild.GetAsync(EarlierBuild.WithoutStopNotices, Cancelled);
-        var steps = Procedure.Steps[TestContext.Current.Test!.Traits[Procedure.Trait].Single()].ToList();
-        var old = await AddAsync(Voters, earlier.KeyValue);
+        var earlier = await EarlierBuild.GetAsync(EarlierBuild.Last, Cancelled);
+        var old = await AddAsync(Voters, earlier.KeyValue, mayFound: true);
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(Cancelled);
         var load = _writes.RunAsync(_serving, writers: 2, stop.Token);
         await WaitForWritesAsync();
 
         var upgraded = await AddAsync(Voters, KeyValueSilo.CurrentBuild);
         foreach (var silo in old)
-        {
-            foreach (var step in steps)
-                await RunAsync(step, silo, at: upgraded[0]);
             await DiscardAsync(silo);
-        }
 
         await AssertOnlyMembersAsync(upgraded);
         var next = await AddAsync(1, KeyValueSilo.CurrentBuild);
@@ -102,28 +96,11 @@ public sealed class DiscardedDisksTests : IAsyncDisposable
 
     private Task<string> PeerOfAsync(KeyValueSilo silo) => Keygen.RunAsync(Path.Combine(_folder, silo.Name), Cancelled);
 
-    /// <summary>Repeats a command after a refusal, or the request for a retry, which an election can cause.</summary>
-    private async Task RunAsync(Step step, KeyValueSilo old, KeyValueSilo at)
-    {
-        var line = string.Join(' ', step.Fill(("OLD", await PeerOfAsync(old))));
-        await Eventually.HoldsAsync(
-            async _ =>
-            {
-                var run = await ToolRun.InShellAsync(line, _folder, at.Address, Token);
-                TestContext.Current.TestOutputHelper!.WriteLine($"$ {line}\n{run.Output}{run.Errors}");
-                return run.ExitCode is not (1 or 4) && run.Done().ExitCode == 0;
-            },
-            $"the success of {line}",
-            Cancelled,
-            Eventually.StartLimit);
-    }
-
-    /// <summary>Stops a silo, unless its removal has done that, and deletes its disk.</summary>
+    /// <summary>Stops a silo, and deletes its disk.</summary>
     private async Task DiscardAsync(KeyValueSilo silo)
     {
         _serving.Remove(silo);
-        if (silo.Program == KeyValueSilo.CurrentBuild)
-            silo.Terminate();
+        silo.Terminate();
         await Eventually.HoldsAsync(() => !silo.IsRunning, $"{silo} to end", Cancelled);
         Directory.Delete(Path.Combine(_folder, silo.Name), recursive: true);
         await WaitForWritesAsync();
@@ -149,13 +126,9 @@ public sealed class DiscardedDisksTests : IAsyncDisposable
             ["Orleans__Replication__Discovery"] = string.Join(',', names),
             ["Orleans__Replication__ClusterSecret"] = _secret,
             ["Orleans__Replication__AdminToken"] = Token,
+            ["Orleans__Replication__DisposableDataDirectory"] = "true",
+            ["Orleans__Replication__RequireExistingCluster"] = $"{!mayFound}",
         };
-        if (program == KeyValueSilo.CurrentBuild)
-        {
-            settings["Orleans__Replication__DisposableDataDirectory"] = "true";
-            settings["Orleans__Replication__RequireExistingCluster"] = $"{!mayFound}";
-        }
-
         KeyValueSilo[] added = [.. Enumerable.Range(_all.Count, count).Select(index => Create(index, program, settings))];
         _all.AddRange(added);
         await Task.WhenAll(added.Select(silo => silo.StartAsync()));

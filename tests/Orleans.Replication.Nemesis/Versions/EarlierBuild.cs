@@ -6,23 +6,8 @@ namespace Orleans.Replication.Nemesis.Versions;
 /// <summary>The real build of an earlier commit.</summary>
 internal sealed class EarlierBuild(string folder)
 {
-    /// <summary>The oldest release whose silos run beside those of this build.</summary>
-    public const string OfVersion2 = "1f0164e";
-
-    /// <summary>The first release with scheduled backups. An upgrade from it raises the cluster version.</summary>
-    public const string OfVersion3 = "1cef55b";
-
-    /// <summary>The last release without indexes, expiry and read leases.</summary>
-    public const string OfVersion4 = "c1bf7ce";
-
-    /// <summary>The last release without recovery points.</summary>
-    public const string OfVersion5 = "ad643da";
-
-    /// <summary>The last release without batched operations.</summary>
-    public const string OfVersion6 = "f860a88";
-
-    /// <summary>The last release whose silos do not announce their stop.</summary>
-    public const string WithoutStopNotices = "74a51d3";
+    /// <summary>The oldest release whose data folders open without a conversion.</summary>
+    public const string OfFormat2 = "1f0164e";
 
     private const int NoSuchCommit = 3;
 

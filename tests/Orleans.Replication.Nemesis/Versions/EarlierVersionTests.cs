@@ -26,20 +26,13 @@ public sealed class EarlierVersionTests : IAsyncDisposable
 
     private static CancellationToken Cancelled => TestContext.Current.CancellationToken;
 
-    [Fact]
-    [Trait("Takes", "longest")]
-    public Task Silos_of_an_earlier_build_can_be_upgraded_one_after_the_other() => UpgradeFromAsync(EarlierBuild.Last);
-
-    [Fact]
-    [Trait("Takes", "longest")]
-    public Task Silos_of_a_lower_cluster_version_can_be_upgraded_one_after_the_other() =>
-        UpgradeFromAsync(EarlierBuild.OfVersion5);
-
     public ValueTask DisposeAsync() => _cluster?.DisposeAsync() ?? ValueTask.CompletedTask;
 
-    private async Task UpgradeFromAsync(string commit)
+    [Fact]
+    [Trait("Takes", "longest")]
+    public async Task Silos_of_an_earlier_build_can_be_upgraded_one_after_the_other()
     {
-        var earlier = await EarlierBuild.GetAsync(commit, Cancelled);
+        var earlier = await EarlierBuild.GetAsync(EarlierBuild.Last, Cancelled);
         _pauses.Begin("all earlier");
         _cluster = await KeyValueCluster.StartAsync(program: earlier.KeyValue, cancellationToken: Cancelled);
         var (last, first, second) = (Cluster.Silos[0], Cluster.Silos[1], Cluster.Silos[2]);

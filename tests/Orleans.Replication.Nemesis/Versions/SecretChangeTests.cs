@@ -18,19 +18,9 @@ public sealed class SecretChangeTests : IDisposable
     public void Dispose() => Directory.Delete(_folder, recursive: true);
 
     [Fact]
-    public Task Silos_of_both_releases_find_and_join_each_other_during_a_change() => ChangeAsync(EarlierBuild.Last);
-
-    [Fact]
-    [Trait("Takes", "longest")]
-    public Task A_release_without_previous_secrets_joins_during_a_change() => ChangeAsync(EarlierBuild.OfVersion2);
-
-    [Fact]
-    [Trait("Takes", "longest")]
-    public Task A_release_without_operators_joins_during_a_change() => ChangeAsync(EarlierBuild.OfVersion5);
-
-    private async Task ChangeAsync(string commit)
+    public async Task Silos_of_both_releases_find_and_join_each_other_during_a_change()
     {
-        var earlier = await EarlierBuild.GetAsync(commit, Cancelled);
+        var earlier = await EarlierBuild.GetAsync(EarlierBuild.Last, Cancelled);
         await using var founder = await StartAsync(0, names: 0, earlier.KeyValue, Settings(Old));
         Assert.Equal(CallOutcome.Acknowledged, (await founder.Client.PutAsync("key", [1], Cancelled)).Outcome);
 

@@ -4,6 +4,7 @@ using Orleans.Replication.Nemesis.Procedures;
 using Orleans.Replication.Nemesis.Processes;
 using Orleans.Replication.Nemesis.Shards;
 using Orleans.Replication.Nemesis.Workloads;
+using Orleans.Replication.Raft.Model;
 
 namespace Orleans.Replication.Nemesis.Versions;
 
@@ -24,31 +25,79 @@ public sealed class ShardUpgradeTests(ITestOutputHelper output)
     [Fact]
     public Task Silos_can_go_back_until_the_version_rises_and_no_write_is_lost() => UpgradeAsync(EarlierBuild.Last);
 
-    [Theory]
-    [InlineData(EarlierBuild.OfVersion2)]
-    [InlineData(EarlierBuild.OfVersion3)]
-    [InlineData(EarlierBuild.OfVersion4)]
-    [InlineData(EarlierBuild.OfVersion5)]
-    [InlineData(EarlierBuild.OfVersion6)]
+    /// <summary>The last release keeps the version of its data for the hold time. The first new silo raises it to the oldest one.</summary>
+    [Fact]
     [Trait("Takes", "longest")]
-    public async Task An_upgrade_can_skip_releases(string commit) =>
-        Assert.True(await UpgradeAsync(commit), "The cluster had the newest version from its start.");
+    public Task That_also_holds_for_a_cluster_that_is_still_below_the_oldest_version() => UpgradeAsync(EarlierBuild.OfFormat2);
 
-    /// <returns>True if the cluster version has risen.</returns>
-    private async Task<bool> UpgradeAsync(string commit)
+    [Fact]
+    [Trait("Takes", "longest")]
+    public async Task An_older_release_is_refused_beside_this_one_and_upgrades_with_a_full_stop()
     {
-        var earlier = await EarlierBuild.GetAsync(commit, Cancelled);
-        await using var cluster = new ShardedSilos(Shards)
-        {
-            Program = earlier.Silo,
-            HasDefaultTimeouts = true,
-            GracePeriod = TimeSpan.FromMinutes(10),
-        };
-        var backups = commit.StartsWith(EarlierBuild.OfVersion2, StringComparison.Ordinal)
-            ? null
-            : new ScheduledBackups(cluster);
+        var oldest = await EarlierBuild.GetAsync(EarlierBuild.OfFormat2, Cancelled);
+        await using var cluster = Create(oldest);
         await cluster.AddAsync(3, Cancelled);
         await cluster.WaitUntilSettledAsync(Cancelled);
+        var writes = new UniqueWrites("full stop", _pauses);
+        await WriteSomeAsync(cluster, writes);
+        var first = cluster.Silos.First();
+
+        await first.StopAsync(Cancelled);
+        first.Program = ShardedSilos.CurrentBuild;
+        await first.StartAsync();
+        await Eventually.HoldsAsync(
+            () => HasLogged(cluster, first, "take a backup, stop all silos"), "the refusal", Cancelled, Eventually.StartLimit);
+
+        await RestartAllAsync(cluster, ShardedSilos.CurrentBuild);
+        Assert.Equal((ClusterVersions.Oldest, ClusterVersions.Newest), await ReadVersionAsync(cluster, first));
+        Assert.Empty(await writes.FindLostAsync(cluster.Silos, Cancelled));
+    }
+
+    private static ShardedSilos Create(EarlierBuild founder) => new(Shards)
+    {
+        Program = founder.Silo,
+        HasDefaultTimeouts = true,
+        GracePeriod = TimeSpan.FromMinutes(10),
+    };
+
+    private static async Task WriteSomeAsync(ShardedSilos cluster, UniqueWrites writes)
+    {
+        using var stop = CancellationTokenSource.CreateLinkedTokenSource(Cancelled);
+        var load = writes.RunAsync(cluster.Silos, writers: 4, stop.Token);
+        await writes.WaitForAsync(500, Cancelled);
+        await stop.CancelAsync();
+        await load;
+    }
+
+    private static async Task RestartAllAsync(ShardedSilos cluster, string program)
+    {
+        await Task.WhenAll(cluster.Silos.Select(silo => silo.StopAsync(Cancelled)));
+        foreach (var silo in cluster.Silos)
+            silo.Program = program;
+        await cluster.HealAsync(Cancelled);
+    }
+
+    private static bool HasLogged(ShardedSilos cluster, KeyValueSilo silo, string text, string after = "")
+    {
+        using var reader = new StreamReader(new FileStream(cluster[$"{silo.Name}.log"], FileMode.Open, FileAccess.Read, FileShare.ReadWrite));
+        var all = reader.ReadToEnd();
+        return all.IndexOf(text, Math.Max(0, all.IndexOf(after, StringComparison.Ordinal)), StringComparison.Ordinal) >= 0;
+    }
+
+    /// <param name="foundedBy">The release that founds the cluster. The last release then takes it over with a full stop.</param>
+    private async Task UpgradeAsync(string foundedBy)
+    {
+        var earlier = await EarlierBuild.GetAsync(EarlierBuild.Last, Cancelled);
+        await using var cluster = Create(await EarlierBuild.GetAsync(foundedBy, Cancelled));
+        var backups = foundedBy == EarlierBuild.Last ? new ScheduledBackups(cluster) : null;
+        await cluster.AddAsync(3, Cancelled);
+        await cluster.WaitUntilSettledAsync(Cancelled);
+        if (foundedBy != EarlierBuild.Last)
+        {
+            await RestartAllAsync(cluster, earlier.Silo);
+            Assert.Equal(ClusterVersions.Unstated, (await ReadVersionAsync(cluster, cluster.Silos.First())).Current);
+        }
+
         _pauses.Begin("all earlier");
         var writes = new UniqueWrites("upgrade", _pauses);
         var counters = Enumerable.Range(0, Shards).Select(i => new Increments($"counter-{i}", _pauses)).ToArray();
@@ -64,6 +113,7 @@ public sealed class ShardUpgradeTests(ITestOutputHelper output)
         await ReplaceAsync("upgrade", silos[..2], ShardedSilos.CurrentBuild);
         await BackUpAsync("upgrade of two silos");
         var held = await ReadVersionAsync(cluster, silos[0]);
+        Assert.True(held.Current >= ClusterVersions.Oldest, "The version has not risen to the oldest one.");
         var rises = held.Current < held.Speaks;
         if (rises)
             await AssertRiseIsRefusedAsync(cluster, silos[0]);
@@ -108,7 +158,6 @@ public sealed class ShardUpgradeTests(ITestOutputHelper output)
             await counter.AssertAppliedExactlyOnceAsync(cluster.Silos, Cancelled);
         await (backups?.StopAndCheckAsync(Cancelled) ?? Task.CompletedTask);
         manual.Finish();
-        return rises;
 
         Task BackUpAsync(string phase) => backups?.WaitForNextAsync(phase, writes, Cancelled) ?? Task.CompletedTask;
 
@@ -144,7 +193,7 @@ public sealed class ShardUpgradeTests(ITestOutputHelper output)
         var backup = await cluster.AskAsync(silo, ["backup", cluster["risen.backup"]], earlier.Tool, Cancelled);
         Assert.Contains(Reason, backup.Errors, StringComparison.Ordinal);
 
-        var (data, log) = (cluster[silo.Name], cluster[$"{silo.Name}.log"]);
+        var data = cluster[silo.Name];
         var format = Path.Combine(data, "format");
         await Eventually.HoldsAsync(
             () => File.Exists(format) && File.ReadAllText(format).Trim() == $"{version}", "the folder to have the version", Cancelled);
@@ -168,12 +217,7 @@ public sealed class ShardUpgradeTests(ITestOutputHelper output)
         silo.Program = ShardedSilos.CurrentBuild;
         await cluster.HealAsync(Cancelled);
 
-        bool Logged(string text, string after = "")
-        {
-            using var reader = new StreamReader(new FileStream(log, FileMode.Open, FileAccess.Read, FileShare.ReadWrite));
-            var all = reader.ReadToEnd();
-            return all.IndexOf(text, Math.Max(0, all.IndexOf(after, StringComparison.Ordinal)), StringComparison.Ordinal) >= 0;
-        }
+        bool Logged(string text, string after = "") => HasLogged(cluster, silo, text, after);
     }
 
     private static async Task<(int Current, int Speaks)> ReadVersionAsync(ShardedSilos cluster, KeyValueSilo silo)

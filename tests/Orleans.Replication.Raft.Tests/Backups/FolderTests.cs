@@ -62,6 +62,7 @@ public sealed class FolderTests
     {
         await using var cluster = await TestCluster.StartAsync(1);
         var member = cluster.Members[0];
+        await Versions.ClusterVersionTests.WaitForVersionAsync(cluster, ClusterVersions.Newest);
         var keys = new List<string>();
         for (var i = 0; i < 150; i++)
         {
@@ -80,11 +81,11 @@ public sealed class FolderTests
 
         // On a busy machine, a command may be repeated. Then only the first one changes something.
         var effective = commands.Where(command => command.Changes.Count > 0).ToList();
-        Assert.Equal(["settings", "versions"],
-            effective[..2].Select(command => Encoding.UTF8.GetString(Assert.Single(command.Changes).Key.Span)).Order());
-        var applies = effective[2..];
+        Assert.Equal(["settings", "versions", "versions"],
+            effective[..3].Select(command => Encoding.UTF8.GetString(Assert.Single(command.Changes).Key.Span)).Order());
+        var applies = effective[3..];
         Assert.Equal(keys, applies.Select(command => Encoding.UTF8.GetString(Assert.Single(command.Changes).Key.Span)));
-        Assert.Equal(Enumerable.Range(3, 150), applies.Select(command => (int)command.Sequence));
+        Assert.Equal(Enumerable.Range(4, 150), applies.Select(command => (int)command.Sequence));
         Assert.Equal(200_000, applies[10].Changes[0].Bytes);
         Assert.All(applies, command => Assert.Equal(("applied", "kv"), (command.Result, command.Table)));
         Assert.Equal([5L, 6L], RaftGroupFolder.ReadLog(member.Folder, "default", 5, 6).Select(entry => entry.Index));

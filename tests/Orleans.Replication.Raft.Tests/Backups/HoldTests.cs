@@ -77,7 +77,7 @@ public sealed class HoldTests(HoldTests.Members members) : IClassFixture<HoldTes
                 3, options => options with { Tables = [.. options.Tables, new HoldTable()], ProposalTimeout = TimeSpan.FromMinutes(1) });
             await Eventually.TrueAsync(
                 "the version and the settings to be written",
-                () => Cluster.Members.All(member => member.Group.ClusterVersion >= HoldTable.SinceVersion
+                () => Cluster.Members.All(member => member.Group.ClusterVersion == ClusterVersions.Newest
                     && member.Group.Replica!.State.Scan(StateKeys.Table(SettingsTable.TableName)).Any()));
         }
 

@@ -96,7 +96,7 @@ internal sealed class ScriptedVoter : IAsyncDisposable
             {
                 if (request.Raft is null || Answer(request.Raft) is not { } response)
                     continue;
-                messages.Write(new ChannelResponse { Id = request.Id, Raft = response });
+                messages.Write(new ChannelResponse { Id = request.Id, Raft = response, Speaks = ClusterVersions.Newest });
                 await messages.FlushAsync(_stopping.Token);
             }
         }

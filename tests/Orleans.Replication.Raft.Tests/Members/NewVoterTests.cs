@@ -28,7 +28,8 @@ public sealed class NewVoterTests
         var (away, added) = await ReplaceAsync(cluster, knowsLearner: false);
         await away.StartAsync();
 
-        var refusal = Handshake.CheckChannel(new() { Group = "default", Purpose = Purpose.Election }, added.Id, away.Group.Replica);
+        var open = new OpenChannel { Group = "default", Purpose = Purpose.Election, Speaks = ClusterVersions.Newest };
+        var refusal = Handshake.CheckChannel(open, added.Id, away.Group.Replica);
         Assert.Contains("add it to this member's Peers", refusal!.Refused, StringComparison.Ordinal);
         Assert.False(added.IsLeader);
     }

@@ -6,7 +6,7 @@ namespace Orleans.Replication.Raft.Tests.Versions;
 /// <summary>The cluster version rises only when all members speak it, and then keeps older ones out (SAFETY 15).</summary>
 public sealed class ClusterVersionTests
 {
-    private const int Old = ClusterVersions.Unstated;
+    private const int Old = ClusterVersions.Oldest;
     private const int New = ClusterVersions.Newest;
 
     private int _speaks = Old;
@@ -27,6 +27,23 @@ public sealed class ClusterVersionTests
             Assert.Equal($"{New}", await File.ReadAllTextAsync(format));
             Assert.Equal(New, MembersFile.Read(Path.Combine(BackupFolder.GroupOf(member.Folder), "members"))!.Version);
         }
+    }
+
+    [Fact]
+    public async Task A_member_before_the_oldest_version_is_asked_for_a_full_stop_and_gets_no_data()
+    {
+        _speaks = New;
+        await using var cluster = await TestCluster.StartAsync(3, Configure);
+        var member = cluster.Followers.First();
+        await member.StopAsync();
+        member.Wipe();
+
+        _speaks = Old - 1;
+        await member.StartAsync();
+
+        await Eventually.TrueAsync(
+            "the reason", () => member.Group.GetStatus().WaitsFor?.Contains("take a backup, stop all silos", StringComparison.Ordinal) == true);
+        Assert.Equal(0, member.Group.GetStatus().AppliedIndex);
     }
 
     [Fact]
@@ -56,9 +73,8 @@ public sealed class ClusterVersionTests
         await Eventually.TrueAsync("the hold time to run", () => cluster.Members.All(member => Keeper(member).Held > TimeSpan.FromSeconds(1)));
 
         var backup = await RaftBackup.VerifyAsync(await backups.BackUpAsync(cluster.Members[0]));
-        Assert.Equal(BackupFormat.Version, backup.Backup!.FormatVersion);
-        Assert.DoesNotContain(VersionTable.TableName, backup.Records.Keys);
-        Assert.All(cluster.Members, member => Assert.False(File.Exists(Path.Combine(member.Folder, "format"))));
+        Assert.Equal(Old, backup.Backup!.FormatVersion);
+        Assert.All(cluster.Members, member => Assert.Equal($"{Old}", File.ReadAllText(Path.Combine(member.Folder, "format"))));
         await RestartAsync(cluster, Old, [.. cluster.Members]);
         Assert.Equal("value", await cluster.Members[2].ReadLinearizableAsync("key"));
     }

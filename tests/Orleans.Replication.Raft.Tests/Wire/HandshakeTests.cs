@@ -77,7 +77,8 @@ public sealed class HandshakeTests
     [InlineData("incarnation", "'member-2' has incarnation 'other' of group 'default'")]
     [InlineData("epoch", "the group folder of 'member-2' is an older copy")]
     [InlineData("purpose", "this version does not support this kind of channel")]
-    [InlineData("older", "'member-2' speaks cluster versions up to 2, but the cluster has risen to version")]
+    [InlineData("too old", "'member-2' has a release of Orleans.Replication before 0.8.0")]
+    [InlineData("older", "'member-2' speaks cluster versions up to 8, but the cluster has risen to version")]
     [InlineData("newer", "the receiving member speaks cluster versions up to")]
     [InlineData("missing", "the channel is closed")]
     [Trait("Takes", "medium")]
@@ -90,7 +91,7 @@ public sealed class HandshakeTests
         request.Open.Group = wrong == "group" ? "other" : "default";
         request.Open.Epochs = wrong == "epoch" ? new() { Sender = new() { Number = 99 } } : null;
         request.Open.Purpose = wrong == "purpose" ? (Purpose)99 : Purpose.Election;
-        request.Open.Speaks = wrong == "older" ? 0u : ClusterVersions.Newest;
+        request.Open.Speaks = wrong == "too old" ? 0u : wrong == "older" ? (uint)ClusterVersions.Oldest : (uint)ClusterVersions.Newest;
         request.Open.ClusterVersion = wrong == "newer" ? ClusterVersions.Newest + 1u : 0;
         request.Open = wrong == "missing" ? null : request.Open;
 

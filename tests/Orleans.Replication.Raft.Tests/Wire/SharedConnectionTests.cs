@@ -30,25 +30,22 @@ public sealed class SharedConnectionTests
 
     /// <summary>Software of version 2 accepts every channel, and states no version.</summary>
     [Fact]
-    public async Task The_answers_of_an_older_peer_do_not_count_after_the_version_has_risen()
+    public async Task The_answers_of_an_older_peer_do_not_count()
     {
         await using var peer = new ScriptedPeer(_network, async (_, connection) =>
         {
             while (await connection.ReadAsync() is { } request)
                 await connection.EchoAsync(request);
         });
-        var version = ClusterVersions.Unstated;
         var connections = ScriptedPeer.Connect(peer.Dialler);
-        await using var channel = new RaftChannel(connections.CreateChannel(ScriptedPeer.Peer, Purpose.Election, () => new(), () => version));
+        await using var channel = new RaftChannel(
+            connections.CreateChannel(ScriptedPeer.Peer, Purpose.Election, () => new(), () => ClusterVersions.Unstated));
         var vote = new RaftRequest { Vote = new() { Term = 7 } };
-        Assert.Equal(7, (await channel.CallAsync(vote, Long, CancellationToken.None)).Term);
 
-        version++;
-
-        foreach (var _ in (string[])["on the open channel", "on a new channel"])
+        foreach (var _ in (string[])["on the first channel", "on a new channel"])
         {
             var error = await Assert.ThrowsAsync<PeerUnavailableException>(async () => await channel.CallAsync(vote, Long, CancellationToken.None));
-            Assert.Contains("speaks cluster versions up to 2", error.Message, StringComparison.Ordinal);
+            Assert.Contains("take a backup, stop all silos", error.Message, StringComparison.Ordinal);
         }
     }
 

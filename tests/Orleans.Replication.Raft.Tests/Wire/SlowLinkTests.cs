@@ -12,13 +12,11 @@ public sealed class SlowLinkTests
     private static readonly TimeSpan Limit = TimeSpan.FromSeconds(1);
     private static readonly string Large = new('x', LargeBytes);
 
-    [Theory]
-    [InlineData(2)]
-    [InlineData(3)]
+    [Fact]
     [Trait("Takes", "long")]
-    public async Task A_write_that_needs_longer_than_the_limit_crosses_each_link_once(int version)
+    public async Task A_write_that_needs_longer_than_the_limit_crosses_each_link_once()
     {
-        await using var cluster = await TestCluster.StartAsync(3, options => Patient(options) with { NewestVersion = version });
+        await using var cluster = await TestCluster.StartAsync(3, Patient);
 
         // After an election, or a pause that is longer than the limit, the write would be sent again.
         await cluster.PinLeaderAsync();
@@ -42,7 +40,6 @@ public sealed class SlowLinkTests
     public async Task An_entry_arrives_although_no_connection_lasts_long_enough_for_it()
     {
         await using var cluster = await TestCluster.StartAsync(3, Patient);
-        await Eventually.TrueAsync("the cluster version", () => cluster.Leader.Group.Replica!.Versions.Table.Current >= PieceSender.SinceVersion);
         await cluster.KeepLeaderAsync();
         var delivered = new ConcurrentDictionary<TestConnection, int>();
         cluster.Network.Delivering = (connection, bytes) =>
@@ -90,20 +87,6 @@ public sealed class SlowLinkTests
         await Assert.ThrowsAsync<PeerUnavailableException>(() => Eventually.EndsAsync("the call to end", call));
         Assert.Equal(4, Volatile.Read(ref questions));
         Assert.True(channel.HasProgressedWithin(TimeSpan.FromMinutes(1)));
-    }
-
-    [Fact]
-    public async Task An_older_peer_gets_a_whole_request_and_time_for_its_size()
-    {
-        await using var peer = new ScriptedPeer(new(), async (_, connection) =>
-        {
-            await Task.Delay(2 * Limit);
-            while (await connection.ReadAsync() is { } request)
-                await connection.AnswerAsync(request, new() { Raft = new() { LastIndex = request.Raft.Append.Entries[0].Payload.Length } });
-        });
-        var connections = ScriptedPeer.Connect(peer.Dialler);
-        await using var channel = new RaftChannel(connections.CreateChannel(ScriptedPeer.Peer, Purpose.Replication, () => new(), () => 2));
-        Assert.Equal(LargeBytes, (await channel.CallAsync(Append(LargeBytes), Limit, CancellationToken.None)).LastIndex);
     }
 
     [Fact]

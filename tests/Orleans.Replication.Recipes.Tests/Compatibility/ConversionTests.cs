@@ -1,9 +1,7 @@
 using System.Collections.Immutable;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging.Abstractions;
-using Orleans.Configuration;
 using Orleans.Replication.Testing;
-using Orleans.Replication.Tests.Silos;
 
 namespace Orleans.Replication.Recipes.Tests.Compatibility;
 
@@ -33,19 +31,6 @@ public sealed class ConversionTests(StrictSilos silos)
         Assert.Equal(stored.SetItem("0", "new").SetItem("1", "new").SetItem("2", "new"), await maps[2].GetAll());
         Assert.Equal(new(true, "longer"), await maps[0].Get(LongKey + "2"));
         Assert.Empty((await state.ReadAsync()).Values);
-    }
-
-    [Fact]
-    public async Task A_silo_that_does_not_know_the_version_yet_follows_the_conversion()
-    {
-        var (behind, ahead) = (Activate(hasCollections: false), Activate());
-        await SetAsync(behind, "a");
-        Assert.Equal(0, await behind.Items.CountAsync());
-
-        await SetAsync(ahead, "b");
-        await SetAsync(behind, "c");
-
-        Assert.Equal(["a", "b", "c"], (await ahead.Items.GetRangeAsync()).Items.Select(item => item.Key));
     }
 
     [Fact]
@@ -129,46 +114,13 @@ public sealed class ConversionTests(StrictSilos silos)
         Assert.Equal(11, await refused.Items.CountAsync());
     }
 
-    [Fact]
-    [Trait("Takes", "long")]
-    public async Task At_cluster_version_2_the_recipes_use_their_states_and_after_the_rise_their_dictionaries()
-    {
-        var speaks = 2;
-        await using var cluster = await TestSilos.CreateAsync(
-            1, silo => silo.Services.PostConfigure<RaftReplicationOptions>(options => options.NewestVersion = speaks));
-        await Scheduler().Schedule("claimed", "first");
-        await Scheduler().Schedule("waiting", "second");
-        var claim = await Scheduler().Claim("worker", TimeSpan.FromDays(1));
-        speaks = 3;
-        await cluster.RestartAsync(0);
-        await Map().Set("a", 1);
-        var early = cluster.Services(0).GetRequiredService<IReplicationGroup>();
-        var queue = new LogReference<int>(GrainId.Create("early", "a"), "queue");
-        await Assert.ThrowsAsync<OperationRejectedException>(async () => await early.GetQueue(queue).EnqueueAsync(1));
-        await Assert.ThrowsAsync<OperationRejectedException>(async () => await early.TransactAsync(new GroupTransaction().Enqueue(queue, 1)));
-        Assert.Empty(cluster[0].Group.GetReader("collections").Scan(default));
-
-        await Wait.UntilAsync("the version has risen", async () =>
-            await Record.ExceptionAsync(() => cluster[0].Group.RaiseClusterVersionAsync()) is null);
-
-        Assert.Equal(new(true, 1), await Map().Set("a", 2));
-        Assert.True(await Scheduler().Complete("claimed", claim!.Token, "done"));
-        Assert.Equal("second", (await Scheduler().Claim("worker", TimeSpan.FromDays(1)))?.Payload);
-        Assert.NotEmpty(cluster[0].Group.GetReader("collections").Scan(default));
-
-        IMapGrain<int> Map() => cluster.Grains(0).GetGrain<IMapGrain<int>>("map");
-
-        ISchedulerGrain Scheduler() => cluster.Grains(0).GetGrain<ISchedulerGrain>("scheduler");
-    }
-
     private static MapState<string> Map(int count) =>
         new() { Values = Enumerable.Range(0, count).ToImmutableSortedDictionary(i => $"{i}", i => $"{i}", StringComparer.Ordinal) };
 
     private static async Task SetAsync(ConvertedState<MapState<string>, string, MapItem<string>> map, string key) =>
         await map.ApplyAsync(new SetInMap<string>(key, key), items => items.ApplyAsync(new SetMapItem<string>(key, key)));
 
-    private ConvertedState<MapState<string>, string, MapItem<string>> Activate(bool hasCollections = true) =>
-        new(State, _group, () => hasCollections, NullLogger.Instance);
+    private ConvertedState<MapState<string>, string, MapItem<string>> Activate() => new(State, _group, NullLogger.Instance);
 
     private sealed class FailingGroup(IReplicationGroup group) : IReplicationGroup
     {

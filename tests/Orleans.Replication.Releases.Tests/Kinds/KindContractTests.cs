@@ -172,7 +172,7 @@ public sealed class KindContractTests(KindsSilo shared) : IClassFixture<KindsSil
         var request = new ImportRequest { Writes = true, Etag = 0, Lines = Google.Protobuf.ByteString.CopyFromUtf8(Line) };
         var (services, map) = (_silo.Get<IServiceProvider>(), (await _silo.Get<StateListing>().OpenAsync(default)).Map);
         var reader = new EntryReader(map, (_, _, _) => throw new ReplicationUnavailableException("Nothing was written."));
-        var writer = new EntryWriter(reader, _silo.Get<DataRoutes>(), 1 << 20, canStage: true, TimeProvider.System);
+        var writer = new EntryWriter(reader, _silo.Get<DataRoutes>(), 1 << 20, TimeProvider.System);
         var entries = await new LineDecoder(map, request, writer.MaxBytes, services).DecodeAsync(default);
 
         var error = await Record.ExceptionAsync(

@@ -100,21 +100,15 @@ public sealed class ReplacementTests(KindsSilo shared) : IClassFixture<KindsSilo
     }
 
     [Fact]
-    public async Task A_large_overwrite_waits_for_version_4_and_for_room_and_then_outlasts_a_restart_and_a_move()
+    public async Task A_large_overwrite_waits_for_room_and_then_outlasts_a_restart_and_a_move()
     {
-        var (speaks, reserve, sample) = (3, default(long?), new DictionarySample());
-        await using var silo = KindsSilo.Create(options => (options.NewestVersion, options.MinFreeDiskBytes) = (speaks, reserve));
+        var (reserve, sample) = (default(long?), new DictionarySample());
+        await using var silo = KindsSilo.Create(options => options.MinFreeDiskBytes = reserve);
         await silo.StartAsync();
         await new StateSample().AddAsync(silo, "large", "1");
         var items = await FillAsync(silo, "large", 5000, "a");
         var file = await silo.ExportAsync("large");
         await Task.WhenAll(items.SetAsync(-1, "b").AsTask(), new StateSample().AddAsync(silo, "large", "2"));
-        await silo.FailAsync(1, "cluster version 4", "import", file, "--overwrite");
-        Assert.Equal((5001, "12"), (await items.CountAsync(), await new StateSample().ReadAsync(silo, "large")));
-
-        speaks = 4;
-        await silo.RestartAsync();
-        await silo.SucceedAsync("raise-version");
         await FillAsync(silo, "deleted", 5000, "a");
         reserve = 1L << 60;
         await silo.RestartAsync();

@@ -3,6 +3,7 @@ using Orleans.Configuration;
 using Orleans.Hosting;
 using Orleans.Providers;
 using Orleans.Providers.Streams.Common;
+using Orleans.Replication.Cluster.Moves;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.Collections;
@@ -94,12 +95,19 @@ public sealed class StreamPlaceTests : IAsyncDisposable
     }
 
     [Fact]
-    public async Task Events_of_version_3_keep_their_tokens_and_stay_where_the_states_were()
+    public async Task Events_that_an_old_move_has_taken_along_keep_their_tokens_and_stay_where_the_states_were()
     {
-        (_group, _replication) = (null, options => options.NewestVersion = 3);
+        _group = null;
         await _silo.StartAsync();
         await _silo.Grains.GetGrain<IShelfGrain>(_key).Add("one");
-        await _silo.SucceedAsync("move", "states/default", "--shards", "1", "--yes");
+
+        // A move from before cluster version 4 does not own its place, and includes the logs of streams.
+        var routes = _silo.Get<DataRoutes>();
+        var catalog = await routes.ReadCatalogAsync(Cancelled);
+        var plan = MovePlan.Of(catalog, new() { Name = "states/default", Shards = 1 }, _ => 0, _ => false)!;
+        plan.Entry.Move.OwnsPlace = false;
+        await Cluster.ProposeAsync(CatalogTable.Change(catalog, new() { Put = { plan.Entry, plan.Set } }), Cancelled);
+        await _silo.SucceedAsync("move", "states/default");
         (_group, _delivers) = ("default", false);
         await _silo.RestartAsync();
 
@@ -107,18 +115,11 @@ public sealed class StreamPlaceTests : IAsyncDisposable
         var first = EventBatch.Encode(Runtime.StreamId.Create("skipping", _key), [_published++], null, _silo.Get<Orleans.Serialization.Serializer>());
         await Logs.Open(0).AppendAsync([EventPack.Encode([first])], rules: null, Cancelled);
         await PublishAsync();
-        await RefusedAsync("cluster version 4", "catalog", "set", Name, "set");
-        await RefusedAsync("cluster version 4", "move", "states/default", "--to", "default", "--yes");
-
-        _replication = options => options.UpgradeHoldTime = TimeSpan.Zero;
-        await _silo.RestartAsync();
-        await UntilAsync(() => Task.FromResult(_silo.Get<IReplicationHost>().Groups.All(group => group.ClusterVersion >= 4)));
-        await PublishAsync();
         await _silo.SucceedAsync("move", "states/default", "--to", "default", "--yes");
         await RefusedAsync("has the events", "catalog", "forget", "group/default-1");
         await StartAgentsAsync();
         await DeliverAsync();
-        Assert.Equal([0, 1000], SkippingGrain.Of(_key).Take(2).Select(seen => seen.Token));
+        Assert.Equal(0, SkippingGrain.Of(_key).First().Token);
         Assert.Equal("1 one 1 one", await _silo.Grains.GetGrain<IShelfGrain>(_key).Read());
 
         // The settings name this place already, so the silo follows at once.

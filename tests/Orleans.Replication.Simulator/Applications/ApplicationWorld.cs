@@ -37,8 +37,7 @@ internal sealed class ApplicationWorld
         var (stores, streams, churn) = (new StoreActs(this, data), new StreamActs(this), new ChurnActs(this));
         _visitors = new(this);
         Points = settings.Points is { } store ? new(this, data, store) : null;
-        _acts = () => Users.Version < 3 ? machines.All
-            : Settings.Store is StorePhase.Before or StorePhase.Left ? [.. machines.All, .. stores.All]
+        _acts = () => Settings.Store is StorePhase.Before or StorePhase.Left ? [.. machines.All, .. stores.All]
             : [.. machines.All, .. data.All, .. places.All, .. stores.All, .. streams.All, .. churn.All, .. _visitors.All,
                 .. Points?.All ?? []];
     }
@@ -151,8 +150,7 @@ internal sealed class ApplicationWorld
 
     private Task RunWithOrdinaryCallsAsync(Act act, bool hasFault)
     {
-        // The activation lease exists since cluster version 3.
-        if (!Settings.HasOrdinaryGrains || !act.KeepsData || Users.Version < 3)
+        if (!Settings.HasOrdinaryGrains || !act.KeepsData)
             return RunActAsync(act, hasFault);
         var isPlanned = !hasFault && act.Name == MachineActs.Rollout && Settings.Silos > 1;
         return new OrdinaryCalls(Deployment, grains: 3, Ms(700)).AccompanyAsync(() => RunActAsync(act, hasFault), isPlanned);

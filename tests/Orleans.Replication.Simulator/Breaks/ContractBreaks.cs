@@ -13,7 +13,7 @@ internal static class ContractBreaks
         new("contracts: a noted contract is refused", typeof(ContractRules), nameof(ContractRules.HasServed), nameof(Never),
             Of(nameof(ChangedClasses.A_rollback_is_never_refused_and_retires_the_new_members))),
         new("contracts: a folder forgets its builds", typeof(ServedContracts), nameof(ServedContracts.Add), nameof(Nothing),
-            Of(nameof(ChangedClasses.Beside_earlier_releases_nothing_is_noted_and_those_builds_can_return))),
+            Of(nameof(ChangedClasses.A_restore_brings_the_contracts_back_and_the_folder_knows_its_later_build))),
         new("contracts: a refused build runs operations", typeof(ContractCheck), nameof(ContractCheck.Refusal), nameof(NoRefusal),
             Of(nameof(ChangedClasses.A_build_that_will_be_refused_runs_no_operation_while_it_leads))),
     ];

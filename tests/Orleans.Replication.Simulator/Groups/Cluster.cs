@@ -92,15 +92,9 @@ internal sealed class Cluster
         Members.Where(member => member.IsUp)
             .SelectMany(member => Groups.Keys.Select(name => member.Read(group => group.Started?.Options.MaxElectionTimeout, name)))
             .Max() ?? Seconds(1),
-        WrittenBytes) + (Members.Any(member => member.Speaks < ClusterVersions.Newest) ? UnreportedTime : default);
+        WrittenBytes);
 
     private long WrittenBytes => Groups.Values.Sum(group => group.History.WrittenBytes);
-
-    /// <summary>
-    /// A member of version 2 reports no progress, so a request to it fails only after a second for each 64 KiB. A leader needs two
-    /// such failures to find a stalled link.
-    /// </summary>
-    private TimeSpan UnreportedTime => Seconds(2.0 * WrittenBytes / (64 << 10));
 
     /// <summary>Writes through all these members again and again, until one write is acknowledged.</summary>
     /// <param name="goOn">Ends the attempt early if it returns false.</param>

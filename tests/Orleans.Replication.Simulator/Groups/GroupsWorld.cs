@@ -48,7 +48,7 @@ internal sealed class GroupsWorld
         (_callsPerEvent, _largeWrites) = (sim.Pick(2, 8, 25), sim.Pick(0, 0, 0, 0, 0, 0, 1, 2));
         _burstChance = sim.Pick(0, 0, 0.01);
         foreach (var member in _cluster.Members.Take(upgrades ? sim.Pick(layout.Voters, layout.Voters, 1) : 0))
-            member.Speaks = ClusterVersions.Unstated;
+            member.Speaks = ClusterVersions.Oldest;
         sim.Description = $"{layout.Voters} voters, {layout.Spares} spares, {layout.Groups} groups, {_conditions}";
     }
 

@@ -248,7 +248,7 @@ internal sealed class Operator
 
         var goesBack = !_hasTriedToRaise && _sim.Chance(0.1);
         var next = goesBack ? Any : _sim.Pick(older);
-        next.Speaks = goesBack ? ClusterVersions.Unstated : ClusterVersions.Newest;
+        next.Speaks = goesBack ? ClusterVersions.Oldest : ClusterVersions.Newest;
         _sim.Note($"operator: {next} restarts with version {next.Speaks}");
         _sim.Spawn(next.StartAsync);
     }

@@ -87,10 +87,6 @@ internal static class OfferConditions
         await adding;
     }
 
-    [Scenario]
-    public static async Task Nothing_is_offered_in_an_older_cluster(Simulation sim) => await RequireNoOfferAsync(
-        await RoundTrips.StartAsync(sim, new() { Configure = options => options.NewestVersion = Overlap.SinceVersion - 1 }));
-
     private static async Task RequireNoOfferAsync(Cluster cluster)
     {
         var (leader, writer) = (cluster.Leader, cluster.Followers[0]);

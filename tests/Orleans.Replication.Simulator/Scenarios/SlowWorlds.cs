@@ -141,11 +141,11 @@ internal static class SlowWorlds
         await cluster.RequireWriteAsync([followers[1]], Seconds(50), bytes: 1500);
     }
 
-    /// <summary>At cluster version 2, a large entry is sent whole. The retries to the two followers never pause together.</summary>
+    /// <summary>The retries to the two followers never pause together.</summary>
     [Scenario]
-    public static async Task A_leader_that_sends_only_small_messages_gives_way_at_cluster_version_2(Simulation sim)
+    public static async Task A_leader_that_sends_only_small_messages_gives_way_while_a_follower_restarts(Simulation sim)
     {
-        var cluster = await StartAtVersion2Async(sim);
+        var cluster = await Cluster.StartAsync(sim);
         var (leader, followers) = (cluster.Leader, cluster.Followers);
         followers[1].Machine.Kill();
         foreach (var link in sim.Network.LinksOf(leader.Machine))
@@ -157,9 +157,9 @@ internal static class SlowWorlds
 
     /// <summary>The messages to both followers have failed, but their retries arrive. So the leader must not give way.</summary>
     [Scenario]
-    public static async Task A_large_write_crosses_a_slow_link_at_cluster_version_2_while_the_followers_restart(Simulation sim)
+    public static async Task A_large_write_crosses_a_slow_link_while_the_followers_restart(Simulation sim)
     {
-        var cluster = await StartAtVersion2Async(sim);
+        var cluster = await Cluster.StartAsync(sim);
         var (leader, history) = (cluster.Leader, cluster.Groups[cluster.FirstGroup].History);
         sim.Network.Megabits = 1;
         var id = history.BeginWrite(LargeBytes);
@@ -239,16 +239,5 @@ internal static class SlowWorlds
         await cluster.RequireWriteAsync([leader], limit);
         leader.Machine.Kill();
         await cluster.RequireWriteAsync(followers, limit);
-    }
-
-    private static async Task<Cluster> StartAtVersion2Async(Simulation sim)
-    {
-        var cluster = new Cluster(sim, new());
-        foreach (var member in cluster.Members)
-            member.Speaks = ClusterVersions.Unstated;
-        await Task.WhenAll(cluster.Members.Select(member => member.StartAsync()));
-        foreach (var member in cluster.Members)
-            await cluster.RequireWriteAsync([member], Seconds(10));
-        return cluster;
     }
 }

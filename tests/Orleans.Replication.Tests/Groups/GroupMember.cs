@@ -106,7 +106,6 @@ internal sealed class GroupMember(TestNetwork network, RaftPeer self, IReadOnlyL
             EvaluationTimeout = options.EvaluationTimeout,
             ReadTimeout = options.ReadTimeout,
             MaxCommandBytes = options.MaxCommandBytes,
-            NewestVersion = options.NewestVersion,
             LogSegmentBytes = 256 << 10,
         };
         var node = new RaftNode(

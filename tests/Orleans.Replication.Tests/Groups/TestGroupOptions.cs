@@ -15,8 +15,5 @@ internal sealed record TestGroupOptions
     /// <summary>How many changes of states are kept.</summary>
     public int HistoryChanges { get; init; } = Orleans.Replication.Groups.States.StateHistory.DefaultMaxChanges;
 
-    /// <summary>The newest cluster version that the members speak.</summary>
-    public int NewestVersion { get; init; } = Raft.Model.ClusterVersions.Newest;
-
     public int MaxCommandBytes { get; init; } = 8 << 20;
 }

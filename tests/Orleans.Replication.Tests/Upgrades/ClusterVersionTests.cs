@@ -22,7 +22,7 @@ namespace Orleans.Replication.Tests.Upgrades;
 /// <summary>The cluster version of silos: all groups follow <c>default</c>, and silos without a replica count.</summary>
 public sealed class ClusterVersionTests
 {
-    private const int Old = ClusterVersions.Unstated;
+    private const int Old = ClusterVersions.Oldest;
     private const int New = ClusterVersions.Newest;
 
     private int _speaks = Old;
@@ -73,18 +73,17 @@ public sealed class ClusterVersionTests
     }
 
     [Theory]
-    [InlineData(Old, Old)]
-    [InlineData(New, Old)]
-    [InlineData(New, 3)]
+    [InlineData(Old)]
+    [InlineData(New)]
     [Trait("Takes", "medium")]
-    public async Task An_older_client_continues_while_the_states_keep_their_layout(int version, int ofClient)
+    public async Task An_older_client_continues_while_the_states_keep_their_layout(int version)
     {
         _speaks = version;
         await using var cluster = await SiloCluster.CreateAsync(1, Configure);
         if (version == New)
             await RaiseAsync(cluster);
         var builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.Services.Configure<RaftReplicationOptions>(options => options.NewestVersion = ofClient);
+        builder.Services.Configure<RaftReplicationOptions>(options => options.NewestVersion = Old);
         builder.UseOrleansClient(client => client
             .UseStaticClustering(new IPEndPoint(IPAddress.Loopback, cluster.GatewayPort(0)))
             .AddRaftReplication(options => (options.Seeds, options.AccessToken) = ([cluster.Peer(0)], AccessCluster.Token)));
@@ -98,13 +97,10 @@ public sealed class ClusterVersionTests
             await state.WriteAsync(new Basket { Total = 5 }, null, Cancelled);
 
             Assert.Equal(5, (await state.ReadAsync(cancellationToken: Cancelled)).Total);
-            if (ofClient > Old)
-            {
-                var log = client.Services.GetRequiredService<IReplicationGroup>().GetLog(new LogReference<int>(state.Reference.Grain, "log"));
-                await log.AppendAsync(1, Cancelled);
-                var listed = client.Services.GetRequiredService<IStateListing>().ListAsync(new StateFilter { KeyPrefix = "b" }, Cancelled);
-                Assert.Equal(2, await listed.CountAsync(Cancelled));
-            }
+            var log = client.Services.GetRequiredService<IReplicationGroup>().GetLog(new LogReference<int>(state.Reference.Grain, "log"));
+            await log.AppendAsync(1, Cancelled);
+            var listed = client.Services.GetRequiredService<IStateListing>().ListAsync(new StateFilter { KeyPrefix = "b" }, Cancelled);
+            Assert.Equal(2, await listed.CountAsync(Cancelled));
         }
         finally
         {
@@ -114,32 +110,26 @@ public sealed class ClusterVersionTests
     }
 
     [Fact]
-    public async Task The_writes_of_a_client_get_a_number_only_after_the_version_has_risen()
+    public async Task A_client_before_the_oldest_version_is_refused_with_the_reason()
     {
         await using var cluster = await SiloCluster.CreateAsync(1, Configure);
-        await UpgradeAsync(cluster);
         await using var client = new AccessClient(
             Options.Create(new RaftAccessOptions { Seeds = [cluster.Peer(0)], AccessToken = AccessCluster.Token }),
             Options.Create(new ClusterOptions()),
             TimeProvider.System,
-            NullLoggerFactory.Instance);
-        Assert.False(await HasNumberAsync());
-
-        await RaiseAsync(cluster);
-
-        await Wait.UntilAsync("a write has a number", HasNumberAsync);
-
-        async Task<bool> HasNumberAsync()
+            NullLoggerFactory.Instance,
+            replication: Options.Create(new RaftReplicationOptions { NewestVersion = Old - 1 }));
+        var write = new ProposeRequest
         {
-            var write = new ProposeRequest
-            {
-                Table = GrainStorageTable.TableName,
-                Key = ByteString.CopyFrom(GrainStorageTable.Key("p", GrainId.Create("a", "b"), "s")),
-                Payload = UnsafeByteOperations.UnsafeWrap(GrainRecord.Encode(new byte[1])),
-            };
-            Assert.Equal((int)CommandStatus.Ok, (await client.ProposeAsync(ReplicationGroups.Default, write, Cancelled)).Propose.Status);
-            return write.Number is not null;
-        }
+            Table = GrainStorageTable.TableName,
+            Key = ByteString.CopyFrom(GrainStorageTable.Key("p", GrainId.Create("a", "b"), "s")),
+            Payload = UnsafeByteOperations.UnsafeWrap(GrainRecord.Encode(new byte[1])),
+        };
+
+        var error = await Assert.ThrowsAsync<ReplicationConfigurationException>(
+            async () => await client.ProposeAsync(ReplicationGroups.Default, write, Cancelled));
+
+        Assert.Contains("before 0.8.0", error.Message, StringComparison.Ordinal);
     }
 
     private static RaftGroup DefaultOf(SiloCluster cluster) =>

@@ -116,7 +116,7 @@ internal sealed partial class AdminService(
                 return Done(await manager.TakeSnapshotAsync(group, cancellationToken).ConfigureAwait(false));
             case AdminRequest.KindOneofCase.Backup:
                 call.RequireVersion(call.Group.ClusterVersion, "The backup has a new format. The tool");
-                if (request.Backup.Whole && backups is { IsPossible: true })
+                if (request.Backup.Whole && backups is not null)
                     return Done((await backups.SendAsync(call, cancellationToken).ConfigureAwait(false)).Groups[0].Index);
                 if (!request.Backup.Stale)
                     stores?.RequireCopied(sets.SetOf(group) ?? group);

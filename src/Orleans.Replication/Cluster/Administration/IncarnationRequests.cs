@@ -77,7 +77,7 @@ internal sealed class IncarnationRequests(
             }
         }
 
-        foreach (var group in deciding.ClusterVersion < IncarnationTable.FirstVersion ? [] : groups)
+        foreach (var group in groups)
         {
             while (!await WriteAsync(Record(group, incarnation, folders)).ConfigureAwait(false))
             {

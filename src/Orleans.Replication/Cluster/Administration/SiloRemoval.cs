@@ -102,7 +102,7 @@ internal sealed partial class SiloRemoval(
         return [.. further, cluster];
     }
 
-    /// <returns>False if the silo runs an earlier release, or has not deactivated all its grains in time.</returns>
+    /// <returns>False if the silo has not deactivated all its grains in time.</returns>
     private async Task<bool> DepartAndLeaveAsync(
         string silo, List<RaftGroup> groups, RemovalOptions how, GrainId? caller, CancellationToken cancellationToken)
     {

@@ -10,17 +10,11 @@ namespace Orleans.Replication.Cluster.BackupSchedule;
 /// The <see cref="BackupLedger"/>, in the group <c>default</c>. The command is the new record, with the expected version of the old
 /// one. It is not restored, so a restored copy of a cluster never deletes the backups of the original.
 /// </summary>
-internal sealed class BackupLedgerTable() : ProviderTable<BackupLedger>(TableName), IVersionedTable
+internal sealed class BackupLedgerTable() : ProviderTable<BackupLedger>(TableName)
 {
     public const string TableName = "backup-schedule";
 
-    /// <summary>The cluster version that introduced the table.</summary>
-    public const int Since = 3;
-
     public static byte[] Key { get; } = FieldWriter.Key().Text("ledger").ToKey();
-
-    /// <inheritdoc/>
-    public int Layout => Since;
 
     /// <inheritdoc/>
     public override bool DescribesCluster => true;

@@ -95,7 +95,7 @@ internal sealed partial class BackupScheduler(
             try
             {
                 var group = host.GetGroup(ReplicationGroups.Default);
-                if (group.ClusterVersion >= BackupLedgerTable.Since && reader.ReadLedger() is var (version, ledger))
+                if (reader.ReadLedger() is var (version, ledger))
                     await StepAsync(group, version, ledger, attempts, stopping).ConfigureAwait(false);
             }
             catch (ReplicationException error)
@@ -136,7 +136,7 @@ internal sealed partial class BackupScheduler(
             return;
         }
 
-        var points = group.ClusterVersion >= PointLink.SinceVersion ? settings.Points : null;
+        var points = settings.Points;
         if (await TryClaimAsync(idle, points, stopping).ConfigureAwait(false) is not { } claimed)
             return;
         var attempt = new Attempt(

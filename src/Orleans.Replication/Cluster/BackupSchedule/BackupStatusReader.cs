@@ -74,13 +74,6 @@ internal sealed class BackupStatusReader(
                 : $"The cluster has had no good backup since {Show((now - age).UtcTicks)}.");
         }
 
-        // A replica without data does not know the version.
-        var (what, since) = settings.Points is null
-            ? ("Scheduled backups", BackupLedgerTable.Since)
-            : ("Recovery points", PointLink.SinceVersion);
-        if (current is not null && host.GetGroup(ReplicationGroups.Default) is var group && group.ClusterVersion < since
-            && group.GetStatus().AppliedIndex > 0)
-            status.Problems.Add($"{what} start at cluster version {since}. Finish the upgrade.");
         if (settings.Points is { } points)
             AddPoints(status, points, ledger, now);
         if (status.Last is { HasMovesIn: true } newest && (IsMovingIn || PrecedesMoveIn(newest)))

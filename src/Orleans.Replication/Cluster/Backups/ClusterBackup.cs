@@ -41,9 +41,6 @@ internal sealed partial class ClusterBackup(
     /// <summary>The silos that have failed in recovery points since the last good one. These run one at a time.</summary>
     private readonly HashSet<string> _failedInPoints = [];
 
-    /// <summary>False below cluster version 3, where groups cannot hold their writes.</summary>
-    public bool IsPossible => Default.ClusterVersion >= HoldTable.SinceVersion;
-
     private RaftGroup Default => host.GetGroup(ReplicationGroups.Default);
 
     public static void AddTo(IServiceCollection services)
@@ -100,13 +97,6 @@ internal sealed partial class ClusterBackup(
     private async Task<ClusterBackupInfo> WriteAsync(
         Stream destination, Attempts attempts, CancellationToken cancellationToken)
     {
-        if (!IsPossible)
-        {
-            throw new ReplicationUnavailableException(
-                $"A backup of the whole cluster needs cluster version {HoldTable.SinceVersion}, and this silo knows version "
-                + $"{Default.ClusterVersion}. Until it has risen, back up each group and shard set alone.");
-        }
-
         try
         {
             var cutting = attempts.After is null

@@ -113,8 +113,6 @@ internal sealed partial class CatalogCheck(
         {
             var catalog = await routes.ReadCatalogAsync(CancellationToken.None).ConfigureAwait(false);
             WarnOfNewSerializers(catalog);
-
-            // Read once: if the version rose during the comparison, the first catalog would lack the stored providers.
             var canWrite = CanWrite(catalog);
             var (conflicts, writes, isComplete) = Compare(catalog, canWrite);
             _hasUnwritten = !isComplete || (conflicts.Count == 0 && writes.Count > 0);
@@ -169,8 +167,8 @@ internal sealed partial class CatalogCheck(
             : (conflicts, writes, true);
     }
 
-    /// <summary>A silo without a replica does not know the cluster version. The silos with replicas create the catalog.</summary>
-    private bool CanWrite(CatalogContent catalog) => catalog.Version > 0 || Replica?.ClusterVersion >= CatalogTable.SinceVersion;
+    /// <summary>The silos with replicas create the catalog, because only they know which providers have data.</summary>
+    private bool CanWrite(CatalogContent catalog) => catalog.Version > 0 || Replica is not null;
 
     /// <returns>False if the group will never accept the change.</returns>
     private async Task<bool> TryWriteAsync(CatalogContent catalog, IReadOnlyList<CatalogEntry> writes)
@@ -233,8 +231,7 @@ internal sealed partial class CatalogCheck(
         using var either = CancellationTokenSource.CreateLinkedTokenSource(deadline.Token, cancellationToken);
         try
         {
-            // A new cluster gets its catalog in a moment. Then founders that disagree are stopped before they serve.
-            // The first writes to collections need its version too. A slow rise is awaited longer than a missing founder.
+            // A new cluster serves with the newest version. A slow rise is awaited longer than a missing founder.
             var began = time.GetTimestamp();
             while (Replica?.Replica?.Versions is { RisesAtOnce: true } versions
                 && time.GetElapsedTime(began) < (versions.Obstacles.Count == 0 ? limit : ShortWait) / 2)

@@ -58,8 +58,6 @@ internal sealed partial class CatalogWatch(
 
     public void Participate(ISiloLifecycle observer)
     {
-        if (options.Value.NewestVersion < CatalogTable.SinceVersion)
-            return;
         _meter.CreateObservableGauge(
             "orleans.replication.catalog.conflicts", () => routes.View.Conflicts.Count, "{name}",
                 "Names for which this silo contradicts the catalog.");
@@ -140,15 +138,11 @@ internal sealed partial class CatalogWatch(
         }
     }
 
-    /// <summary>Leaders of an earlier release would remove the fences of streams.</summary>
-    private bool IsKnownToAll(Fence fence) => DataNames.KindOf(fence.Provider) != DataNames.Streams
-        || host!.GetGroup(ReplicationGroups.Default).ClusterVersion >= QueueKeys.OwnRouteSince;
-
     private IEnumerable<Fence> Wanted(RaftGroup group, CatalogContent catalog)
     {
         if (_wanted.Catalog != catalog)
             _wanted = (catalog, CatalogRules.Fences(catalog));
-        return _wanted.Fences![sets.SetOf(group.Name) ?? group.Name].Where(IsKnownToAll);
+        return _wanted.Fences![sets.SetOf(group.Name) ?? group.Name];
     }
 
     private async Task WriteFencesAsync(RaftGroup group, CancellationToken cancellationToken)
@@ -159,9 +153,7 @@ internal sealed partial class CatalogWatch(
         // An old copy of the catalog must not remove a fence. A gate that closes after this belongs to a later catalog.
         var gates = FenceTable.Of(group)!.Gates.Closed.ToList();
         var catalog = await routes.ReadCatalogAsync(cancellationToken).ConfigureAwait(false);
-        if (group.ClusterVersion < CatalogTable.SinceVersion)
-            return;
-        var wanted = CatalogRules.Fences(catalog)[sets.SetOf(group.Name) ?? group.Name].Where(IsKnownToAll).ToList();
+        var wanted = CatalogRules.Fences(catalog)[sets.SetOf(group.Name) ?? group.Name].ToList();
         var table = FenceTable.Of(group)!;
         foreach (var fence in wanted.Except(table.Current).ToList())
             await group.ProposeAsLeaderAsync(leadership, FenceTable.Add(fence), cancellationToken).ConfigureAwait(false);

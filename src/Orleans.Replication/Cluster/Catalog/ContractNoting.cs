@@ -110,8 +110,6 @@ internal sealed partial class ContractNoting(
     {
         if (HasNoted(described))
             return true;
-        if (Replica?.ClusterVersion < ContractTable.SinceVersion)
-            return false;
         var noted = NotedContracts.Empty;
         try
         {

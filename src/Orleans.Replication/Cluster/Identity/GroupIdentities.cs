@@ -22,7 +22,7 @@ internal sealed partial class GroupIdentities([SiloClock] TimeProvider time, ILo
     /// <summary>This silo's replica of the group <c>default</c>. Set before the groups start.</summary>
     public RaftGroup? Default { get; set; }
 
-    /// <summary>All records, ordered by name. Empty before cluster version 3.</summary>
+    /// <summary>All records, ordered by name.</summary>
     public IEnumerable<(string Group, GroupIdentity Identity)> All =>
         _records.OrderBy(record => record.Key, StringComparer.Ordinal).Select(record => (record.Key, record.Value.Identity));
 

@@ -54,7 +54,7 @@ internal sealed partial class IdentityKeeper(
     public async Task RecordAsync(CancellationToken cancellationToken)
     {
         var deciding = host.GetGroup(ReplicationGroups.Default);
-        if (!deciding.IsServing || deciding.ClusterVersion < IncarnationTable.FirstVersion || deciding.Started?.Engine.Leader is null)
+        if (!deciding.IsServing || deciding.Started?.Engine.Leader is null)
             return;
         try
         {

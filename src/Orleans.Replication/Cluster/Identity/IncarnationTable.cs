@@ -51,14 +51,9 @@ internal sealed record GroupIdentity(string Incarnation, OriginKind Kind)
 /// the new record. The records are in backups, so a restored cluster knows what it descends from.
 /// </summary>
 /// <param name="identities">Receives the records; null in other groups.</param>
-internal sealed class IncarnationTable(GroupIdentities? identities) : ProviderTable<GroupIdentity>(TableName), IVersionedTable
+internal sealed class IncarnationTable(GroupIdentities? identities) : ProviderTable<GroupIdentity>(TableName), IReplicatedTable
 {
     public const string TableName = "incarnations";
-
-    /// <summary>The cluster version that has introduced the table.</summary>
-    public const int FirstVersion = 3;
-
-    public int Layout => FirstVersion;
 
     /// <summary>Gives every group this table.</summary>
     public static void Register(IServiceCollection services) => GroupTables.Register(

@@ -211,10 +211,7 @@ internal sealed partial class JoinClient(
 
     private void Log(string peer, Failure? failure)
     {
-        // An older release misses the addresses of a standby, and says only that.
-        var refusal = Refusal = options.Value.Standby && failure?.Message.StartsWith("The request must have", StringComparison.Ordinal) == true
-            ? $"{failure.Message} A silo of an older release refuses every standby in this way: update all silos first."
-            : failure?.Message;
+        var refusal = Refusal = failure?.Message;
         if (!_logged.TryAdd((peer, failure?.Kind ?? FailureKind.Unspecified), 0))
             return;
         if (refusal is null)

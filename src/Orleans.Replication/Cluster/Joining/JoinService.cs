@@ -35,8 +35,6 @@ internal sealed partial class JoinService(
 
         call.RequireVersion(call.Group.ClusterVersion, "The joining silo");
         var isStandby = request.StandbyAddresses.Count > 0;
-        if (isStandby && StandbyRole.RefuseIn(call.Group) is { } refusal)
-            throw new RpcException(FailureKind.Invalid, refusal);
         var endPoint = ReadAddress(call.Peer, isStandby ? request.StandbyAddresses : request.Addresses)
             ?? throw new ArgumentException(
                 $"The request must have 1 to {SiloEndPoint.MaxAddresses} addresses, "

@@ -63,7 +63,7 @@ internal sealed partial class MoveCommands(
         }
 
         if (request.Action is not (MoveAction.Plan or MoveAction.Start)
-            || MovePlan.Of(catalog, request, ReplicasOf, set => ShardMaps.Find(Cluster, set) is not null, Cluster.ClusterVersion, services)
+            || MovePlan.Of(catalog, request, ReplicasOf, set => ShardMaps.Find(Cluster, set) is not null, services)
                 is not { } plan)
             return null;
         await RequirePossibleAsync(plan, cancellationToken).ConfigureAwait(false);

@@ -40,13 +40,12 @@ internal sealed record MovePlan(CatalogEntry Entry, CatalogEntry? Set, bool IsNe
     /// <param name="request">What the operator wants.</param>
     /// <param name="replicasOf">Returns the number of replicas of a set in the settings; 0 if they lack it.</param>
     /// <param name="hasMap">True for a set that was created at any time. The folders of a removed one may be deleted.</param>
-    /// <param name="clusterVersion">The version of the cluster.</param>
     /// <param name="services">The silo, for the settings of its providers.</param>
     /// <returns>Null if the data is in that place already, or on its way there.</returns>
     /// <exception cref="ArgumentException">The move is not possible.</exception>
     public static MovePlan? Of(
         CatalogContent catalog, MoveRequest request, Func<string, int> replicasOf, Func<string, bool> hasMap,
-        int clusterVersion = CatalogTable.SinceVersion, IServiceProvider? services = null)
+        IServiceProvider? services = null)
     {
         var entry = FindEntry(catalog, request.Name);
         if (request.Shards is < 0 or > ShardSets.MaxCount || request.Replicas is not (0 or 1 or 3 or 5) || request is { To: "", Shards: 0 })
@@ -68,7 +67,7 @@ internal sealed record MovePlan(CatalogEntry Entry, CatalogEntry? Set, bool IsNe
         var step = MoveRules.StepAfter(catalog);
         var move = new DataMove { Id = step, Step = step, From = from, To = to, Floor = entry.Move?.Floor ?? 0 };
         (move.FromCount, move.ToCount) = (catalog.CountOf(from), set is null ? 0 : DataNames.CountOf(set.Places[0]));
-        move.OwnsPlace = DataKinds.GroupIn(entry.Name) is not null && clusterVersion >= DataMove.OwnsPlaceSince;
+        move.OwnsPlace = DataKinds.GroupIn(entry.Name) is not null;
         foreach (var other in catalog.Entries)
         {
             if (DataKinds.Of(other.Name)?.FindObstacle(other, entry.Name, move, services) is { } obstacle)

@@ -24,7 +24,6 @@ internal sealed partial class MoveService(
     ShardReplicas shards,
     DataRoutes routes,
     EmptySets emptySets,
-    IOptions<RaftReplicationOptions> options,
     LifecycleLoops loops,
     [SiloClock] TimeProvider time,
     ILoggerFactory loggers) : ILifecycleParticipant<ISiloLifecycle>, IDisposable
@@ -54,8 +53,6 @@ internal sealed partial class MoveService(
 
     public void Participate(ISiloLifecycle observer)
     {
-        if (options.Value.NewestVersion < CatalogTable.SinceVersion)
-            return;
         _meter.CreateObservableGauge(
             "orleans.replication.catalog.moves", () => Moving.Count(), "{name}", "Names whose data is being moved.");
         loops.Subscribe(observer, "Moves", ReplicationStages.CatchUp + 2, RunAsync);

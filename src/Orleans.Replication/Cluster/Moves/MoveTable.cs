@@ -10,7 +10,7 @@ namespace Orleans.Replication.Cluster.Moves;
 /// The progress of the moves, in the group <c>default</c>: a <see cref="MoveReport"/> for each source group, and one of the
 /// coordinator. The phase is in the catalog, which changes less often. Workers report again after a restore.
 /// </summary>
-internal sealed class MoveTable() : ProviderTable<MoveReport>(TableName), IVersionedTable
+internal sealed class MoveTable() : ProviderTable<MoveReport>(TableName)
 {
     public const string TableName = "moves";
 
@@ -21,8 +21,6 @@ internal sealed class MoveTable() : ProviderTable<MoveReport>(TableName), IVersi
 
     /// <summary>Notified when a change can be read, on the thread that applies entries.</summary>
     public Subscribers Updated { get; } = new();
-
-    public int Layout => CatalogTable.SinceVersion;
 
     public override bool DescribesCluster => true;
 

@@ -51,9 +51,6 @@ internal sealed class ShardGroupClient(
     public int Depth => FindLocal()?.Depth ?? 1;
 
     /// <inheritdoc/>
-    public bool TakesBatches => Current.TakesBatches;
-
-    /// <inheritdoc/>
     public TimeSpan WriteTimeout => Current.WriteTimeout;
 
     /// <inheritdoc/>

@@ -21,9 +21,7 @@ internal sealed class SiteAlarms(
     {
         get
         {
-            var (cluster, zones) = (host.GetGroup(ReplicationGroups.Default), sites.Current.Zones);
-            if (options.Value.ZoneName is not null && cluster is { IsServing: true, ClusterVersion: < SiteTable.FirstVersion })
-                return $"Zone has no effect before cluster version {SiteTable.FirstVersion}. Finish the upgrade of all silos.";
+            var zones = sites.Current.Zones;
             if (!zones.HasZones)
                 return null;
             var groups = Groups.ToList();

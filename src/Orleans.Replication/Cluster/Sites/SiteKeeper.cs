@@ -19,14 +19,12 @@ internal sealed partial class SiteKeeper(
     private readonly ILogger _logger = loggers.CreateLogger(LogCategories.ReplicationHost);
 
     /// <summary>True while the planners would take this silo for another kind than it is.</summary>
-    public bool IsPending =>
-        table.Current.All.GetValueOrDefault(host.PeerId) != Own
-        && (Cluster.ClusterVersion >= SiteTable.FirstVersion || !Cluster.IsServing);
+    public bool IsPending => table.Current.All.GetValueOrDefault(host.PeerId) != Own;
 
     private Site Own => new(
         options.Value.ZoneName,
         options.Value.Standby,
-        options.Value.StaysOutOfOrleans && Cluster.ClusterVersion >= SiteTable.NamesSince ? silo?.Name : null);
+        options.Value.StaysOutOfOrleans ? silo?.Name : null);
 
     private RaftGroup Cluster => host.GetGroup(ReplicationGroups.Default);
 

@@ -31,22 +31,14 @@ internal sealed class SiloSites(ImmutableSortedDictionary<string, Site> all)
 /// is down. A command is the new record: <c>format | zone | 1 for a standby | name, if any</c>. The default site
 /// has no record.
 /// </summary>
-internal sealed class SiteTable() : ProviderTable<Site>(TableName), IVersionedTable, ISpareSilos
+internal sealed class SiteTable() : ProviderTable<Site>(TableName), IReplicatedTable, ISpareSilos
 {
     public const string TableName = "sites";
-
-    /// <summary>The cluster version from which every leader follows the records.</summary>
-    public const int FirstVersion = 4;
-
-    /// <summary>The cluster version from which a record can have a <see cref="Site.Name"/>.</summary>
-    public const int NamesSince = 6;
 
     private volatile SiloSites _current = SiloSites.None;
 
     /// <summary>The records in the replica of this silo.</summary>
     public SiloSites Current => _current;
-
-    public int Layout => FirstVersion;
 
     public override bool DescribesCluster => true;
 

@@ -16,11 +16,6 @@ internal sealed partial class StandbyRole(
 
     private readonly ILogger _logger = loggers.CreateLogger(LogCategories.ReplicationHost);
 
-    /// <summary>Returns why a cluster cannot have a standby; null if it can.</summary>
-    public static string? RefuseIn(RaftGroup cluster) => cluster.ClusterVersion >= SiteTable.FirstVersion ? null
-        : $"{Option} needs cluster version {SiteTable.FirstVersion}, and the cluster has {cluster.ClusterVersion}. An older silo "
-            + "could give the standby a vote. Update all silos, and run 'orleans-replication raise-version'.";
-
     /// <summary>Switches the option off for a folder that <c>recover</c> has made the only voter.</summary>
     public static void EndAfterRecovery(RaftReplicationOptions value)
     {
@@ -44,11 +39,6 @@ internal sealed partial class StandbyRole(
                 $"{Option} is set, but this silo is a voter of group '{voting.Name}'. Remove the setting. To make this machine "
                 + "a standby, run 'orleans-replication members remove' for it, and start it with an empty data folder.");
         }
-
-        // A replica that is still catching up may not know the version yet.
-        var cluster = host.GetGroup(ReplicationGroups.Default);
-        if (cluster is { IsServing: true, Started.Engine.Staleness: not null } && RefuseIn(cluster) is { } refusal)
-            throw new ReplicationConfigurationException($"{refusal} Until then, start this silo without the setting.");
     }
 
     private static bool Votes(RaftGroup group) => group.Role is RaftRole.Follower or RaftRole.Candidate or RaftRole.Leader;

@@ -10,11 +10,9 @@ using Orleans.Replication.Raft.Model;
 namespace Orleans.Replication.Cluster.Stores;
 
 /// <summary>The progress of each move from or to another store, by its name. Only the group <c>default</c> has records.</summary>
-internal sealed class StoreMoveTable() : ProviderTable<StoreProgress>(TableName), IRemoteTable, IVersionedTable
+internal sealed class StoreMoveTable() : ProviderTable<StoreProgress>(TableName), IRemoteTable
 {
     public const string TableName = "store-moves";
-
-    public int Layout => CatalogTable.SinceVersion;
 
     public static void Register(IServiceCollection services) => GroupTables.Register(services, (_, _) => new StoreMoveTable());
 

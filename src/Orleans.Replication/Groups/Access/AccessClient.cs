@@ -110,12 +110,6 @@ internal sealed partial class AccessClient : IAsyncDisposable
     /// <summary>The watches of this process.</summary>
     public WatchRoom Watches { get; init; } = new(shards: 0);
 
-    /// <summary>True once a silo has reported cluster version 3 or later.</summary>
-    public bool HasVersion3 => Watches.IsWide;
-
-    /// <summary>True once a silo has reported cluster version 7 or later.</summary>
-    public bool TakesBatches { get; private set; }
-
     public TimeSpan RequestTimeout => _options.RequestTimeout;
 
     /// <summary>True if this process has as many open requests as it may.</summary>
@@ -247,19 +241,9 @@ internal sealed partial class AccessClient : IAsyncDisposable
     /// <summary>Reserves one of the watches of the application.</summary>
     /// <returns>Dispose it when the watch ends.</returns>
     /// <exception cref="ReplicationBusyException">All watches are in use.</exception>
-    public async ValueTask<IDisposable> EnterWatchAsync(string group, CancellationToken cancellationToken)
-    {
-        if (Watches.TryEnter() is { } place)
-            return place;
-
-        // No silo may have reported the cluster version yet.
-        if (Watches.MayWiden)
-            await ScanAsync(group, new ScanRequest { Table = ProbedTable }, cancellationToken).ConfigureAwait(false);
-        return Watches.TryEnter() ?? throw new ReplicationBusyException(
-            $"This process already has {Watches.Limit} watches through other silos, which is the limit. "
-            + "Watch the group or each shard once, and share the changes."
-            + (Watches.MayWiden ? " From cluster version 3 on, there is one more watch for each shard." : string.Empty));
-    }
+    public IDisposable EnterWatch() => Watches.TryEnter() ?? throw new ReplicationBusyException(
+        $"This process already has {Watches.Limit} watches through other silos, which is the limit. "
+        + "Watch the group or each shard once, and share the changes.");
 
     /// <summary>
     /// Sets how to find out that the replica of this silo serves a group now. A call that no other silo serves then ends
@@ -324,14 +308,8 @@ internal sealed partial class AccessClient : IAsyncDisposable
     {
         if (response.OperationsVersion > _operationsVersion)
             _operationsVersion = response.OperationsVersion;
-        if (response.TakesBatches)
-            TakesBatches = true;
         if (response.HasIncarnation)
             _incarnations.TryAdd(group, response.Incarnation);
-        if (response.OffersSessions)
-            Watches.Widen();
-        if (response.OffersSessions && _sessions.TryGetValue(group, out var session))
-            session.OnOffered();
     }
 
     private ISiloTransport Transport => _silo ?? _own!.Value;

@@ -50,14 +50,11 @@ internal static class AccessScans
     }
 
     /// <summary>Reads the reply to a <see cref="RecordScan"/>.</summary>
-    /// <exception cref="ReplicationUnavailableException">The silo runs an earlier release.</exception>
-    public static RecordPage Decode(ScanReply reply) => reply.HasCounter
-        ? new(
-            [.. reply.Rows.Select(row => new ScannedRecord(row.Key.Memory, row.Version, row.Value.Memory, row.Length))],
-            reply.Counter,
-            new DateTimeOffset(reply.TimeTicks, TimeSpan.Zero),
-            reply.Last)
-        : throw new ReplicationUnavailableException("A silo with this data runs an earlier release, which cannot scan. Update all silos.");
+    public static RecordPage Decode(ScanReply reply) => new(
+        [.. reply.Rows.Select(row => new ScannedRecord(row.Key.Memory, row.Version, row.Value.Memory, row.Length))],
+        reply.Counter,
+        new DateTimeOffset(reply.TimeTicks, TimeSpan.Zero),
+        reply.Last);
 
     private static RecordRange Decode(KeyRange range) => new(
         range.First.Memory, range.HasEnd ? range.End.Memory : default(ReadOnlyMemory<byte>?),

@@ -40,9 +40,6 @@ internal sealed class AccessService(
 {
     private const int MaxHeldCommands = 8;
 
-    /// <summary>The cluster version from which every silo knows the numbers of writes (<see cref="RemoteSession"/>).</summary>
-    private const int SessionsVersion = 3;
-
     private readonly AccessWatches _watches = new(time);
 
     public override RpcCallers Callers { get; } = new() { Members = true, Token = options.Value.AccessTokens() };
@@ -62,7 +59,7 @@ internal sealed class AccessService(
         shards?.RequireServing(group);
         if (request.Read is { Consistency: Consistency.Stale })
             AccessChecks.RequireDataHere(group, request);
-        if (request.OpenSession && group.ClusterVersion >= SessionsVersion)
+        if (request.OpenSession)
             return Complete(new AccessResponse { Session = await group.OpenSessionAsync(cancellationToken).ConfigureAwait(false) });
         switch (request.KindCase)
         {
@@ -76,8 +73,6 @@ internal sealed class AccessService(
                     throw new ArgumentException($"Table '{command.Table}' is only for silos with a replica. Nothing was written.");
                 call.MayHaveChanged = true;
                 var result = await ProposeAsync(group, command, request.Propose.Number, cancellationToken).ConfigureAwait(false);
-                if (result.Status == Postponed.Status && call.Speaks < ReadLeaseTable.SinceVersion)
-                    throw AnnouncedChange.RefuseOlderClient(new LocalGroupClient(group), result);
                 return Complete(new AccessResponse
                 {
                     Propose = new ProposeReply
@@ -124,8 +119,10 @@ internal sealed class AccessService(
             var status = group.GetStatus();
             if (status.Incarnation is { } incarnation)
                 response.Incarnation = incarnation;
-            response.OffersSessions = status.ClusterVersion >= SessionsVersion;
-            response.TakesBatches = status.ClusterVersion >= IBatchingTable.SinceVersion;
+
+            // Callers of release 0.8.0 use these features only after a silo has reported them.
+            response.OffersSessions = true;
+            response.TakesBatches = true;
             if (options.Value.OperationsVersion > 1)
                 response.OperationsVersion = options.Value.OperationsVersion;
             if (request.TellMembers)
@@ -141,16 +138,14 @@ internal sealed class AccessService(
 
     /// <summary>
     /// Refuses a caller that is too old. Only silos write the tables of providers, and they must speak the cluster version.
-    /// Clients must know the layout of the states. From version 3 on, they also use collections, and read other tables.
+    /// Clients must know the layout of the states.
     /// </summary>
     private static void RequireVersion(RpcCall<AccessResponse> call, AccessRequest request)
     {
         if (call.Speaks >= call.Group.ClusterVersion)
             return;
-        var isSilo = call.Speaks > ClusterVersions.Unstated
-            ? request is
-            { Propose.Table: not ("" or IStatesTable.TableName or ICollectionsTable.TableName or ReadLeaseTable.TableName) }
-            : request is { Propose.Table: not ("" or IStatesTable.TableName) } or { Scan.Ranges.Count: > 0 } or { WatchTable: not null };
+        var isSilo = request is
+        { Propose.Table: not ("" or IStatesTable.TableName or ICollectionsTable.TableName or ReadLeaseTable.TableName) };
         if (isSilo)
             call.RequireVersion(call.Group.ClusterVersion, "The calling silo");
         else if (call.Group.Replica is { } replica)
@@ -248,7 +243,7 @@ internal sealed class AccessService(
     private static async ValueTask<AccessResponse> ReadLeasedAsync(
         RaftGroup group, byte[] state, long known, CancellationToken cancellationToken)
     {
-        var (record, lease, offersLeases) =
+        var (record, lease) =
             await new LocalGroupClient(group).ReadLeasedAsync(state, new(default, known), cancellationToken).ConfigureAwait(
                 false);
         if (record.Value.Length > AccessResponse.MaxBytes - AccessProtocol.RequestOverheadBytes)
@@ -256,9 +251,8 @@ internal sealed class AccessService(
         var reply = new ReadReply
         {
             Records = { new Record { Version = record.Version, Value = UnsafeByteOperations.UnsafeWrap(record.Value) } },
+            Lease = UnsafeByteOperations.UnsafeWrap(lease),
         };
-        if (offersLeases)
-            reply.Lease = UnsafeByteOperations.UnsafeWrap(lease);
         return new() { Read = reply };
     }
 

@@ -43,9 +43,6 @@ internal sealed class RemoteGroupClient(
     public bool HasReplica => false;
 
     /// <inheritdoc/>
-    public bool TakesBatches => access.TakesBatches;
-
-    /// <inheritdoc/>
     public TimeSpan WriteTimeout => access.RequestTimeout;
 
     /// <inheritdoc/>
@@ -180,8 +177,7 @@ internal sealed class RemoteGroupClient(
         read.LeasedVersion = known.Version;
         var response = await AskAsync(new AccessRequest { Read = read }, cancellationToken).ConfigureAwait(false);
         return response.Read is { Records: [var record] } reply
-            ? new(record.Version == known.Version ? known : new(record.Value.Memory, record.Version),
-                reply.Lease.Memory, reply.HasLease)
+            ? new(record.Version == known.Version ? known : new(record.Value.Memory, record.Version), reply.Lease.Memory)
             : throw Unexpected();
     }
 

@@ -62,18 +62,9 @@ internal sealed partial class RemoteJournals(
             {
                 // The replica of this silo reports its changes itself.
                 if (access.IsHere(group))
-                {
                     _pause = CheckInterval;
-                }
-                else if (access.Watches.TryEnterJournals() is { } room)
-                {
-                    using (room)
-                        await WatchAsync().ConfigureAwait(false);
-                }
                 else
-                {
-                    await PollAsync().ConfigureAwait(false);
-                }
+                    await WatchAsync().ConfigureAwait(false);
             }
             catch (Exception) when (_stopping.IsCancellationRequested)
             {
@@ -115,15 +106,6 @@ internal sealed partial class RemoteJournals(
                 access.Fail(group, exchange.Peer);
             }
         }
-    }
-
-    /// <summary>Takes only the first response of a watch, which has the version of the group.</summary>
-    private async Task PollAsync()
-    {
-        var response = await access.AskAsync(group, CreateRequest(), _stopping.Token).ConfigureAwait(false);
-        if (response.TableChanges is { } changes)
-            Tell(changes);
-        (_pause, _isSaid) = (access.Watches.IsWide ? Pauses.First : CheckInterval, false);
     }
 
     private static AccessRequest CreateRequest() => new() { WatchTable = new() { Table = IJournalTable.TableName } };

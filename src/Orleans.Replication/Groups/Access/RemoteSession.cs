@@ -4,8 +4,7 @@ namespace Orleans.Replication.Groups.Access;
 
 /// <summary>
 /// Numbers the writes of this process to one group, so that it can repeat them on any silo (SAFETY 7). The group has the
-/// same sessions for its members. It offers them from cluster version 3 on: an earlier silo ignores the number, and would
-/// apply a repeated write twice.
+/// same sessions for its members.
 /// </summary>
 internal sealed class RemoteSession
 {
@@ -13,18 +12,17 @@ internal sealed class RemoteSession
     private readonly SortedSet<ulong> _unfinished = [];
     private ulong _id;
     private ulong _last;
-    private bool _isRefused;
 
     /// <summary>Held by the write that opens the session. Never disposed, because writes may still wait for it.</summary>
     public SemaphoreSlim Opening { get; } = new(1, 1);
 
-    /// <summary>True if there is no session, and the group may offer one.</summary>
+    /// <summary>True if there is no session.</summary>
     public bool ShouldOpen
     {
         get
         {
             lock (_lock)
-                return _id == 0 && !_isRefused;
+                return _id == 0;
         }
     }
 
@@ -32,14 +30,7 @@ internal sealed class RemoteSession
     public void OnOpened(ulong id)
     {
         lock (_lock)
-            (_id, _isRefused) = (id, id == 0);
-    }
-
-    /// <summary>Called when a silo reports that the group offers sessions.</summary>
-    public void OnOffered()
-    {
-        lock (_lock)
-            _isRefused = false;
+            _id = id;
     }
 
     /// <summary>Called when the group has ended a session. The next write opens a new one.</summary>

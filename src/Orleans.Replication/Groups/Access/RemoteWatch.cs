@@ -22,7 +22,7 @@ internal sealed class RemoteWatch(AccessClient access, string group, byte[]? key
         // The silo that serves the watch may be behind the one that has answered a write.
         var acknowledged = own.Last;
         using var starting = fromVersion is null ? own.BeginWatch() : null;
-        using var room = await access.EnterWatchAsync(group, cancellationToken).ConfigureAwait(false);
+        using var room = access.EnterWatch();
         var from = fromVersion;
         while (true)
         {

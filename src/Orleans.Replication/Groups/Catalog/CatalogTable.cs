@@ -10,12 +10,9 @@ namespace Orleans.Replication.Groups.Catalog;
 /// The catalog, in the group <c>default</c>: a record for each name, and an empty header. Every change writes the header,
 /// and expects the version of the header from which it was planned.
 /// </summary>
-internal sealed class CatalogTable() : ProviderTable<CatalogChange>(TableName), IRestrictedTable, IVersionedTable
+internal sealed class CatalogTable() : ProviderTable<CatalogChange>(TableName), IRestrictedTable
 {
     public const string TableName = "catalog";
-
-    /// <summary>The cluster version from which there is a catalog.</summary>
-    public const int SinceVersion = 3;
 
     public static readonly byte[] HeaderKey = [0];
 
@@ -23,8 +20,6 @@ internal sealed class CatalogTable() : ProviderTable<CatalogChange>(TableName), 
 
     /// <summary>Raised when a change can be read, on the thread that applies entries. Handlers must not block.</summary>
     public event Action? Updated;
-
-    public int Layout => SinceVersion;
 
     /// <summary>Creates the command that changes a catalog, unless that has changed meanwhile.</summary>
     public static Command Change(CatalogContent catalog, CatalogChange change) =>

@@ -77,12 +77,6 @@ internal abstract class DataKind(string kind, string table) : IGrainTable
     public virtual Task PrepareSetAsync(
         CatalogContent catalog, CatalogEntry next, IServiceProvider services, CancellationToken cancellationToken) => Task.CompletedTask;
 
-    /// <summary>Runs for each provider before the import of another cluster's export, whose values may hold tokens.</summary>
-    /// <exception cref="ArgumentException">The provider cannot issue tokens above that cluster's counter.</exception>
-    public virtual Task CheckImportAsync(
-        CatalogContent catalog, string name, long counter, IServiceProvider services, CancellationToken cancellationToken) =>
-        Task.CompletedTask;
-
     /// <summary>Notifies this kind's own holders of data after entries of any kind were replaced. The grains are deactivated.</summary>
     public virtual Task NotifyAsync(IReadOnlySet<GrainId> grains, IServiceProvider services) => Task.CompletedTask;
 

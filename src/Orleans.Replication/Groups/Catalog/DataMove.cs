@@ -2,9 +2,6 @@ namespace Orleans.Replication.Groups.Catalog;
 
 internal sealed partial class DataMove
 {
-    /// <summary>The cluster version from which <see cref="OwnsPlace"/> is set.</summary>
-    public const int OwnsPlaceSince = 4;
-
     /// <summary>True until the move is done or cancelled. Meanwhile, it controls the gates of its groups.</summary>
     public bool IsActive => Phase is not (MovePhase.Done or MovePhase.Cancelled);
 

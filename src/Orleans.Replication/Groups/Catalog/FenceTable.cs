@@ -13,15 +13,13 @@ namespace Orleans.Replication.Groups.Catalog;
 /// the caller runs. Once the command that adds a fence has returned, no write of that data is accepted. Each group has this
 /// table, and follows the catalog (<see cref="CatalogRules.Fences"/>). It also has the <see cref="MoveGates"/>.
 /// </summary>
-internal sealed class FenceTable : IVersionedTable, ICommandGuard
+internal sealed class FenceTable : IReplicatedTable, ICommandGuard
 {
     public const string TableName = "fences";
 
     private volatile ImmutableList<(Fence Fence, DataRange? Range)> _fences = [];
 
     public string Name => TableName;
-
-    public int Layout => CatalogTable.SinceVersion;
 
     public bool IsEmpty => _fences.IsEmpty && Gates.AreOpen;
 

@@ -5,22 +5,14 @@ namespace Orleans.Replication.Groups.Catalog;
 
 /// <summary>
 /// The keys of the logs of stream providers. They are in the table of collections, with the owner <c>sys.stream/PROVIDER/NAME</c>.
-/// The logs with events have numbers as names. Before <see cref="OwnRouteSince"/>, all were a part of <c>states/GROUP</c>.
+/// The logs with events have numbers as names. Before cluster version 4, all were a part of <c>states/GROUP</c>.
 /// </summary>
 internal static class QueueKeys
 {
-    /// <summary>The cluster version from which streams have their own route and fence.</summary>
-    public const int OwnRouteSince = 4;
-
     /// <summary>
     /// Added to a version. It puts new events above the tokens of providers that count from 0. Do not lower it.
     /// </summary>
     public const long FirstEventOffset = 1L << 32;
-
-    /// <summary>The reason for which a log refuses events. The publishing silo recognizes it.</summary>
-    public const string TokensWouldRepeat =
-        "The queue was restored or recovered. Before cluster version 4, new events would get the tokens of lost ones. Nothing was "
-        + "published. Run 'orleans-replication raise-version'.";
 
     public static readonly GrainType Owner = GrainType.Create("sys.stream");
 

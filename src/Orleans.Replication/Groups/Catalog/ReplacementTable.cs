@@ -25,10 +25,9 @@ namespace Orleans.Replication.Groups.Catalog;
 /// Readers find the parts that have not settled through <see cref="ReplacedRecords"/>. Any silo may settle, release or discard at
 /// any time, so the leader completes what a lost silo or tool has begun.
 /// </remarks>
-internal sealed class ReplacementTable : IVersionedTable, ISpaceUser
+internal sealed class ReplacementTable : IReplicatedTable, ISpaceUser
 {
     public const string TableName = "replacements";
-    public const int SinceVersion = 4;
 
     public static readonly byte[] CurrentKey = [0];
 
@@ -47,8 +46,6 @@ internal sealed class ReplacementTable : IVersionedTable, ISpaceUser
     private volatile ImmutableSortedDictionary<long, StoredCopy> _staged = ImmutableSortedDictionary<long, StoredCopy>.Empty;
 
     public string Name => TableName;
-
-    public int Layout => SinceVersion;
 
     /// <summary>The copy whose entry accepts no writes, as this replica has applied it.</summary>
     public StoredCopy? Current => _current;

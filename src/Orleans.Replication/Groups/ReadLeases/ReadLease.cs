@@ -138,8 +138,7 @@ internal sealed record ChangeTicket(long Id, TimeSpan Wait, int Retries, IReadOn
 /// <summary>A state and its lease, from one state of a replica.</summary>
 /// <param name="Record">The state; version 0 if it does not exist.</param>
 /// <param name="Lease">The record of its <see cref="ReadLease"/>; empty if it has none.</param>
-/// <param name="OffersLeases">False before the cluster version has leases.</param>
-internal readonly record struct LeasedRecord(StateRecord Record, ReadOnlyMemory<byte> Lease, bool OffersLeases)
+internal readonly record struct LeasedRecord(StateRecord Record, ReadOnlyMemory<byte> Lease)
 {
     /// <summary>
     /// Reads a replica. One entry changes the state and ends its announcement, so two single reads could find the old
@@ -155,7 +154,6 @@ internal readonly record struct LeasedRecord(StateRecord Record, ReadOnlyMemory<
         fences?.RequireHere(IStatesTable.TableName, state);
         pin.Table(IStatesTable.TableName).TryGet(state, out var record);
         pin.Table(ReadLeaseTable.TableName).TryGet(ReadLease.KeyOf(state), out var lease);
-        return new(record.Version == known.Version ? known : record, lease.Value,
-            group.ClusterVersion >= ReadLeaseTable.SinceVersion);
+        return new(record.Version == known.Version ? known : record, lease.Value);
     }
 }

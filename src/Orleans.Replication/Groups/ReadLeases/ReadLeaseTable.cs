@@ -13,10 +13,9 @@ namespace Orleans.Replication.Groups.ReadLeases;
 /// nothing about leases in advance, and needs two commits.
 /// </summary>
 internal sealed class ReadLeaseTable()
-    : ProviderTable<ReadLeaseTable.Request>(TableName), IVersionedTable, ICompanionTable, IRestrictedTable, ISpaceUser
+    : ProviderTable<ReadLeaseTable.Request>(TableName), ICompanionTable, IRestrictedTable, ISpaceUser
 {
     public const string TableName = "read-leases";
-    public const int SinceVersion = 5;
 
     /// <summary>An upper limit for what a new lease with one announcement needs in the log, beside its key.</summary>
     private const int AnnouncementBytes = 96;
@@ -29,8 +28,6 @@ internal sealed class ReadLeaseTable()
         Withdraw = 3,
         End = 4,
     }
-
-    public int Layout => SinceVersion;
 
     /// <summary>
     /// Creates the command that stores a lease, or keeps it from ending. It is rejected if the stored one is longer: that

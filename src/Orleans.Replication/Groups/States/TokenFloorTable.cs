@@ -11,16 +11,13 @@ namespace Orleans.Replication.Groups.States;
 /// <remarks>
 /// Only commands of the states write it. It does not move: in their new group, the gate of the move takes its place.
 /// </remarks>
-internal sealed class TokenFloorTable : IVersionedTable, IPipelinedTable
+internal sealed class TokenFloorTable : IReplicatedTable, IPipelinedTable
 {
     public const string TableName = "token-floor";
-    public const int SinceVersion = 5;
 
     public static readonly byte[] Key = [0];
 
     public string Name => TableName;
-
-    public int Layout => SinceVersion;
 
     /// <summary>Raises the floor to the version of the current command.</summary>
     public static void Raise(IOtherTables tables) => tables.Open(TableName).Put(Key, [FieldWriter.Format]);

@@ -113,6 +113,7 @@ internal sealed class RpcEndpoint<TRequest, TResponse>(RpcService<TRequest, TRes
                 Speaks = Raft.Model.ClusterVersions.Of(hello.Speaks),
                 Proof = hello.Token,
             };
+            call.RequireVersion(Raft.Model.ClusterVersions.Oldest, "The caller");
             return await service.AnswerAsync(call, request, gone).ConfigureAwait(false);
         }
         catch (Exception error) when (error is not OperationCanceledException && (call is not null || error is not IOException))

@@ -119,8 +119,7 @@ internal sealed class SiloSearch(IReadOnlyList<EndPoint> names, RpcToken token, 
         }
         catch (Exception error) when (error is ServiceRefusedException or PeerRefusedException)
         {
-            return Failed(endPoint, $"The peer proves no token. Set {token.Option} on the silos. "
-                + "A silo of release 1f0164e is reached only by an address with its peer id.");
+            return Failed(endPoint, $"The peer proves no token. Set {token.Option} on the silos.");
         }
         catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
         {

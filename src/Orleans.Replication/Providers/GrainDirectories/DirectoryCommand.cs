@@ -18,7 +18,8 @@ internal abstract record DirectoryCommand
 {
     private const byte RegisterKind = 1;
     private const byte UnregisterKind = 2;
-    private const byte UnregisterSilosKind = 3;
+
+    // The number 3 is reserved.
     private const byte UnregisterManyKind = 4;
     private const byte UnregisterStepKind = 5;
 
@@ -35,15 +36,11 @@ internal abstract record DirectoryCommand
     /// <summary>Removes the entry of a grain if the entry has this activation.</summary>
     public sealed record Unregister(ActivationId Activation) : DirectoryCommand;
 
-    /// <summary>Removes the entries of all grains on these silos. Only releases up to 0.5.0 send it.</summary>
-    public sealed record UnregisterSilos(IReadOnlyList<SiloAddress> Silos) : DirectoryCommand;
-
-    /// <summary>Like <see cref="Unregister"/>, for several grains. Since cluster version 7.</summary>
+    /// <summary>Like <see cref="Unregister"/>, for several grains.</summary>
     public sealed record UnregisterMany(IReadOnlyList<EntryRemoval> Entries) : DirectoryCommand;
 
     /// <summary>
     /// Removes the next entries in the list of a silo. The answer is the first grain of the next step, or empty at the end.
-    /// Since cluster version 7.
     /// </summary>
     public sealed record UnregisterStep(SiloAddress Silo, ReadOnlyMemory<byte> FirstGrain) : DirectoryCommand;
 
@@ -60,11 +57,6 @@ internal abstract record DirectoryCommand
                 break;
             case Unregister unregister:
                 writer.Byte(UnregisterKind).Text(unregister.Activation.ToParsableString());
-                break;
-            case UnregisterSilos unregister:
-                writer.Byte(UnregisterSilosKind).Count(unregister.Silos.Count);
-                foreach (var silo in unregister.Silos)
-                    writer.Silo(silo);
                 break;
             case UnregisterStep step:
                 writer.Byte(UnregisterStepKind).Silo(step.Silo).Bytes(step.FirstGrain.Span);
@@ -89,11 +81,6 @@ internal abstract record DirectoryCommand
                 return new Register(entry.ReadLease(ref reader), previous);
             case UnregisterKind:
                 return new Unregister(reader.Activation());
-            case UnregisterSilosKind:
-                var silos = new SiloAddress[reader.Count()];
-                for (var i = 0; i < silos.Length; i++)
-                    silos[i] = reader.Silo();
-                return new UnregisterSilos(silos);
             case UnregisterManyKind:
                 var removals = new EntryRemoval[reader.Count()];
                 for (var i = 0; i < removals.Length; i++)

@@ -82,7 +82,7 @@ internal sealed class DirectoryStateTable()
     protected override bool Validate(in DirectoryCommand command, FieldReader key)
     {
         key.Skip();
-        if (command is DirectoryCommand.UnregisterSilos or DirectoryCommand.UnregisterMany or DirectoryCommand.UnregisterStep)
+        if (command is DirectoryCommand.UnregisterMany or DirectoryCommand.UnregisterStep)
             return key.IsEnd;
         if (key.Byte() != EntryKind)
             return false;
@@ -108,10 +108,6 @@ internal sealed class DirectoryStateTable()
             case DirectoryCommand.Unregister unregister when unregister.Activation == current?.Activation:
                 state.Delete(context.Key);
                 state.Delete(OnSiloKey(context.Key, current.Silo));
-                return CommandOutcome.Ok();
-            case DirectoryCommand.UnregisterSilos unregister:
-                foreach (var silo in unregister.Silos)
-                    RemoveSilo(context.Key, silo, state);
                 return CommandOutcome.Ok();
             case DirectoryCommand.UnregisterMany many:
                 RemoveMany(context.Key, many, state);
@@ -176,18 +172,6 @@ internal sealed class DirectoryStateTable()
             stored.SetUnread(key, exists: false);
         else
             state.Delete(key);
-    }
-
-    private static void RemoveSilo(ReadOnlySpan<byte> directory, SiloAddress silo, IStateTransaction state)
-    {
-        var prefix = OnSilo(directory, silo);
-
-        // The scan must be complete before records are deleted.
-        foreach (var (key, _) in state.Scan(prefix).ToList())
-        {
-            state.Delete(key.Span);
-            state.Delete(ListedEntry(directory, key.Span[prefix.Length..]));
-        }
     }
 
     /// <summary>Returns the key that lists a grain under a silo.</summary>

@@ -34,11 +34,9 @@ internal sealed class JointRemovals(
     /// True lets that command wait for the one under way, so that more entries join it. That would delay a grain which is
     /// called again at once, so only a stopping silo does it.
     /// </param>
-    /// <returns>False if the entry needs its own command: before cluster version 7, or if the joint one is too large.</returns>
+    /// <returns>False if the entry needs its own command, because the joint one is too large.</returns>
     public Task<bool> TryJoinAsync(EntryRemoval entry, bool mayWait)
     {
-        if (!group.TakesBatches)
-            return Task.FromResult(false);
         lock (_lock)
         {
             if (_open is null || _open.Count == MaxEntries)

@@ -7,10 +7,6 @@ namespace Orleans.Replication.Providers.GrainDirectories;
 /// <summary>Reaches the <see cref="LeaseTable"/>. Tests wrap it to cut a silo off.</summary>
 internal interface ILeaseClient
 {
-    /// <summary>True if the cluster version has leases. False is linearizable.</summary>
-    /// <exception cref="ReplicationException">The group is unavailable.</exception>
-    ValueTask<bool> IsOfferedAsync(CancellationToken cancellationToken);
-
     /// <summary>Sends a request, and waits until it is committed.</summary>
     /// <exception cref="ReplicationException">There is no answer. The request may have been run.</exception>
     ValueTask<LeaseAnswer> AskAsync(LeaseRequest request, CancellationToken cancellationToken);
@@ -21,19 +17,6 @@ internal sealed class LeaseClient(IServiceProvider services, ShutdownLimit shutd
 {
     // Replication starts after the services are created.
     private IGroupClient Group => services.GetRequiredKeyedService<IGroupClient>(ReplicationGroups.Default);
-
-    private bool HasRisen => services.GetService<IReplicationHost>() is { } host
-        ? host.GetGroup(ReplicationGroups.Default).ClusterVersion >= LeaseTable.Version
-        : services.GetRequiredService<AccessClient>().HasVersion3;
-
-    /// <inheritdoc/>
-    public async ValueTask<bool> IsOfferedAsync(CancellationToken cancellationToken)
-    {
-        // Reads nothing, from a table of every release. After that, this silo knows the current version.
-        if (!HasRisen)
-            (await Group.ReadAsync(DirectoryStateTable.TableName, [], cancellationToken).ConfigureAwait(false)).Dispose();
-        return HasRisen;
-    }
 
     /// <inheritdoc/>
     public async ValueTask<LeaseAnswer> AskAsync(LeaseRequest request, CancellationToken cancellationToken)

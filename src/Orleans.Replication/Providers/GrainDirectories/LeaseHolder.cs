@@ -53,23 +53,11 @@ internal sealed class LeaseHolder(SiloAddress self, TimeSpan length)
     public bool HasEnded(SiloAddress silo, long number) =>
         _records.TryGetValue(silo, out var record) && (number < record.Number || (number == record.Number && record.HasEnded));
 
-    /// <summary>The cluster version has no leases yet. So no other silo can end the lease of this one.</summary>
-    /// <returns>The time until the next attempt.</returns>
-    public TimeSpan OnNotOffered()
-    {
-        if (!_hasAsked)
-            ValidUntil = TimeSpan.MaxValue;
-        return _length / 4;
-    }
-
     /// <summary>Returns the next request. Call it before the request is sent.</summary>
     /// <param name="now">The time.</param>
     /// <param name="dead">The dead silos whose grains this silo waits for.</param>
     public LeaseRequest Ask(TimeSpan now, IEnumerable<SiloAddress> dead)
     {
-        // Lease 0 also covers the activations from before the rise of the version. It may be granted although no answer comes.
-        if (_wish == LeaseWish.Acquire && ValidUntil == TimeSpan.MaxValue)
-            ValidUntil = now + Reliable(_length);
         _hasAsked = true;
         var wanted = TimeSpan.FromTicks(Math.Clamp(RequestsPerLength * _usualDuration.Ticks, _length.Ticks, MaxLength.Ticks));
         var toBar = dead.Distinct().Where(silo => _records.GetValueOrDefault(silo) is not { IsBarred: true });

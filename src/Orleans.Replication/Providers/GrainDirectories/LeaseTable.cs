@@ -12,12 +12,9 @@ namespace Orleans.Replication.Providers.GrainDirectories;
 /// <summary>Stores a <see cref="LeaseRecord"/> for each silo, and runs the <see cref="LeaseKeeper"/> on the leader.</summary>
 /// <param name="services">The services of the silo; null outside of one.</param>
 internal sealed class LeaseTable(TimeProvider time, IServiceProvider? services = null)
-    : ProviderTable<LeaseRequest>(TableName), IRestrictedTable, IVersionedTable, IUrgentTable, IPipelinedTable
+    : ProviderTable<LeaseRequest>(TableName), IRestrictedTable, IUrgentTable, IPipelinedTable
 {
     public const string TableName = "activation-leases";
-
-    /// <summary>The cluster version that has leases.</summary>
-    public const int Version = 3;
 
     private const byte LeaseKind = 1;
 
@@ -25,9 +22,6 @@ internal sealed class LeaseTable(TimeProvider time, IServiceProvider? services =
     private static readonly byte[] Prefix = [LeaseKind];
 
     private readonly long _origin = time.GetTimestamp();
-
-    /// <inheritdoc/>
-    public int Layout => Version;
 
     /// <inheritdoc/>
     public override bool DescribesCluster => true;

@@ -39,7 +39,6 @@ internal sealed partial class SiloLease : ILifecycleParticipant<ISiloLifecycle>,
     private TaskCompletionSource _changed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private long _begunRound;
     private long _answeredRound;
-    private bool _isOffered;
     private bool _hasLoggedLapse;
 
     /// <summary>A copy of <see cref="LeaseHolder.ValidUntil"/> in ticks, which each call reads without the lock.</summary>
@@ -133,7 +132,7 @@ internal sealed partial class SiloLease : ILifecycleParticipant<ISiloLifecycle>,
         try
         {
             _wakeup.Signal();
-            return await WaitUntilAsync(() => _answeredRound > round && (!_isOffered || IsOver()), limit, cancellationToken)
+            return await WaitUntilAsync(() => _answeredRound > round && IsOver(), limit, cancellationToken)
                 .ConfigureAwait(false);
         }
         finally
@@ -208,9 +207,7 @@ internal sealed partial class SiloLease : ILifecycleParticipant<ISiloLifecycle>,
         {
             lock (_lock)
                 _begunRound++;
-            return await _client.IsOfferedAsync(cancellationToken).ConfigureAwait(false)
-                ? await AskAsync(cancellationToken).ConfigureAwait(false)
-                : EndRound(isOffered: false, _holder.OnNotOffered);
+            return await AskAsync(cancellationToken).ConfigureAwait(false);
         }
         catch (ReplicationException error)
         {
@@ -223,7 +220,7 @@ internal sealed partial class SiloLease : ILifecycleParticipant<ISiloLifecycle>,
     private async Task<TimeSpan> AskAsync(CancellationToken cancellationToken)
     {
         // Only until the first answer, so that a release that keeps failing delays no renewal.
-        if (_isOn && !_isOffered)
+        if (_isOn && _answeredRound == 0)
             await _former.TryEndAsync(cancellationToken).ConfigureAwait(false);
 
         LeaseRequest request;
@@ -236,7 +233,7 @@ internal sealed partial class SiloLease : ILifecycleParticipant<ISiloLifecycle>,
 
         var answer = await _client.AskAsync(request, cancellationToken).ConfigureAwait(false);
         NoteLapse("The renewal was late: this process was paused, or the group was slow.");
-        var pause = EndRound(isOffered: true, () => _holder.OnAnswer(request, answer, askedAt, Now));
+        var pause = EndRound(() => _holder.OnAnswer(request, answer, askedAt, Now));
         if (Number != request.Number)
         {
             _losses.Add(1);
@@ -253,12 +250,12 @@ internal sealed partial class SiloLease : ILifecycleParticipant<ISiloLifecycle>,
         return pause;
     }
 
-    private TimeSpan EndRound(bool isOffered, Func<TimeSpan> change)
+    private TimeSpan EndRound(Func<TimeSpan> change)
     {
         lock (_lock)
         {
             var pause = change();
-            (_isOffered, _answeredRound) = (isOffered, _begunRound);
+            _answeredRound = _begunRound;
             Volatile.Write(ref _validUntil, _holder.ValidUntil.Ticks);
             _changed.SetResult();
             _changed = new(TaskCreationOptions.RunContinuationsAsynchronously);

@@ -171,7 +171,7 @@ internal readonly record struct JournalCommand(Guid Batch, IReadOnlyList<ReadOnl
     /// <summary>A command that removes the last events, at most <see cref="JournalTable.ClearedAtOnce"/>.</summary>
     public static ReadOnlyMemory<byte> Clear { get; } = new JournalCommand(Guid.Empty, []).Encode();
 
-    /// <summary>True if the only item is a <see cref="JournalView"/> to store. From cluster version 3.</summary>
+    /// <summary>True if the only item is a <see cref="JournalView"/> to store.</summary>
     public bool IsView => Batch == Guid.Empty && Events.Count == 1;
 
     /// <summary>Encodes the command.</summary>

@@ -19,7 +19,7 @@ namespace Orleans.Replication.Providers.Journals;
 /// <summary>A named log-consistency provider. Creates the log views of journaled grains.</summary>
 internal sealed class RaftLogConsistencyProvider(
     string name, ProviderValues values, Func<GrainId, IGroupClient> group, int maxCommandBytes, RenamedTypes renamed,
-    Serializer views, ViewWarnings warnings, DataRoutes routes, IOldRowGuard? oldRows)
+    Serializer views, ViewWarnings warnings, IOldRowGuard? oldRows)
     : ILogViewAdaptorFactory
 {
     /// <summary>Creates the provider with a name.</summary>
@@ -34,7 +34,6 @@ internal sealed class RaftLogConsistencyProvider(
             services.GetRequiredService<RenamedTypes>(),
             services.GetRequiredService<Serializer>(),
             new(services.GetRequiredService<ILoggerFactory>().CreateLogger(LogCategories.JournalProtocolServices)),
-            services.GetRequiredService<DataRoutes>(),
             services.GetService<IOldRowGuard>());
     }
 
@@ -59,13 +58,7 @@ internal sealed class RaftLogConsistencyProvider(
             hostGrain, initialState, services, journal, values, maxCommandBytes)
         {
             RequireNew = oldRows is null ? null : () => oldRows.RequireNoRowAsync(services.GrainId, grainTypeName),
-
-            // A cluster has a catalog from version 3 on.
-            Snapshots = settings is null
-                ? null
-                : new(
-                    settings, journal, views, renamed.Members,
-                    () => routes.View.Catalog.Version > 0, warnings, services),
+            Snapshots = settings is null ? null : new(settings, journal, views, renamed.Members, warnings, services),
         };
     }
 }

@@ -18,10 +18,9 @@ internal sealed record ViewSnapshot<TView>(TView View, JournalPosition Position,
 /// Reads and writes the snapshot of one activation's view (<see cref="StoredViewAttribute"/>). A snapshot only saves time, so a
 /// failure is logged, and the events are used. Runs on the activation's scheduler.
 /// </summary>
-/// <param name="mayWrite">False before the cluster version has snapshots.</param>
 [SuppressMessage("Design", "CA1031", Justification = "The serializer runs application code, and no failure may reach the grain.")]
 internal sealed class ViewSnapshots<TView>(
-    StoredViewAttribute settings, Journal journal, Serializer serializer, RecordedTypes members, Func<bool> mayWrite,
+    StoredViewAttribute settings, Journal journal, Serializer serializer, RecordedTypes members,
     ViewWarnings warnings, ILogConsistencyProtocolServices services)
     where TView : class
 {
@@ -82,7 +81,7 @@ internal sealed class ViewSnapshots<TView>(
     public void Offer(TView view, JournalPosition position)
     {
         var since = position.Count - (position.Incarnation == _stored.Incarnation ? _stored.Count : 0);
-        if (since >= _every && !_usesDoubtful && _writing.IsCompleted && mayWrite())
+        if (since >= _every && !_usesDoubtful && _writing.IsCompleted)
             _writing = WriteAsync(view, _stored = position);
     }
 

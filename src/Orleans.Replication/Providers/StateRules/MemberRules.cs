@@ -45,9 +45,7 @@ internal sealed partial class MemberRules(
             run => run.Client.ProposeAsync(MemberRulesTable.Remove(member.PeerId), run.Ended).AsTask());
 
     private List<(string PeerId, Dictionary<string, TimeSpan> Periods)> ReadAll() =>
-        Cluster.ClusterVersion < MemberRulesTable.SinceVersion
-            ? []
-            : MemberRulesTable.ReadAll(Cluster.GetReader(MemberRulesTable.TableName));
+        MemberRulesTable.ReadAll(Cluster.GetReader(MemberRulesTable.TableName));
 
     private async Task RunAsync(CancellationToken stopping)
     {
@@ -70,8 +68,7 @@ internal sealed partial class MemberRules(
     /// <summary>Returns the command that corrects the record of this silo; null if it is right.</summary>
     private Command? FindChange()
     {
-        if (Cluster is not { IsServing: true, ClusterVersion: >= MemberRulesTable.SinceVersion }
-            || !Cluster.IsMember(host.PeerId))
+        if (!Cluster.IsServing || !Cluster.IsMember(host.PeerId))
             return null;
         var all = Read();
         var stored = all.Find(member => member.PeerId == host.PeerId).Periods;
@@ -96,12 +93,9 @@ internal sealed partial class MemberRules(
 /// The records of <see cref="MemberRules"/>, by peer id. A command is the new record, <c>format | count | (rule | period)*</c>,
 /// or only the format for a deletion.
 /// </summary>
-internal sealed class MemberRulesTable() : ProviderTable<Dictionary<string, TimeSpan>?>(TableName), IVersionedTable
+internal sealed class MemberRulesTable() : ProviderTable<Dictionary<string, TimeSpan>?>(TableName)
 {
     public const string TableName = "member-rules";
-    public const int SinceVersion = 6;
-
-    public int Layout => SinceVersion;
 
     public override bool DescribesCluster => true;
 

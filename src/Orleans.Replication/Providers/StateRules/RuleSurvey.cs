@@ -65,7 +65,7 @@ internal sealed class RuleSurvey(
             (parts.Count(part => part.Header?.Phase == IndexPhase.Ready), parts.Sum(part => part.Header?.Done ?? 0));
         var gap = places.FindObstacle(index.Source) ?? parts.Select(part => part.Gap).FirstOrDefault(one => one is not null);
         var declared = Array.Find(own.Indexes, one => one.Id == index.Id);
-        var awaited = declared is null ? null : silos.FindObstacle(main, declared);
+        var awaited = declared is null ? null : silos.FindObstacle(declared);
         var pause = declared is null || count is null ? null : silos.FindPause(declared);
         (status.Phase, status.Problem) =
             failure is not null ? ("unknown", failure)
@@ -97,7 +97,7 @@ internal sealed class RuleSurvey(
             ShorterInTicks = decided is { Shorter.Ticks: > 0 } ? Math.Max(0, decided.ShorterIn.Ticks) : 0,
             Deleted = clocks.Sum(clock => clock?.Deleted ?? 0),
             Kept = clocks.Sum(clock => clock?.Kept ?? 0),
-            Problem = (rule is null ? "This silo does not declare it." : silos.FindObstacle(main, rule))
+            Problem = (rule is null ? "This silo does not declare it." : silos.FindObstacle(rule))
                 ?? places.FindObstacle(source) ?? failure ?? holds.Find(main, source).Gap ?? "",
         };
     }

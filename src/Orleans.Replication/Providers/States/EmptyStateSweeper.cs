@@ -34,9 +34,7 @@ internal sealed class EmptyStateSweeper(IServiceProvider services) : IJobSource
     public TimeSpan Interval => TimeSpan.FromSeconds(30);
 
     public IEnumerable<LeaderJob> FindDue(LedGroup led) =>
-        _swept.ContainsKey(led.Group.Name) || led.Group.ClusterVersion < EmptyStates.SinceVersion
-            ? []
-            : [new("The sweep of empty recipes", SweepAsync)];
+        _swept.ContainsKey(led.Group.Name) ? [] : [new("The sweep of empty recipes", SweepAsync)];
 
     private async Task SweepAsync(JobRun run)
     {

@@ -7,8 +7,8 @@ using Orleans.Replication.Raft.Model;
 namespace Orleans.Replication.Providers.States;
 
 /// <summary>
-/// The state of a recipe that needs no record while it is empty, such as a released lock. From cluster version 5 on, the
-/// leader deletes it after any operation. Implement the members explicitly, so that the tool does not show them.
+/// The state of a recipe that needs no record while it is empty, such as a released lock. The leader
+/// deletes it after any operation. Implement the members explicitly, so that the tool does not show them.
 /// </summary>
 internal interface IDeletedWhenEmpty
 {
@@ -23,22 +23,9 @@ internal interface IDeletedWhenEmpty
 /// <param name="collections">The table of collections, if the command has opened it.</param>
 internal readonly struct EmptyStates(IOtherTables? tables, IStateReader? collections)
 {
-    /// <summary>
-    /// The cluster version from which empty states go. An import on an older silo would bring back the former holder of a
-    /// deleted lock.
-    /// </summary>
-    public const int SinceVersion = TokenFloorTable.SinceVersion;
+    public static EmptyStates OfCommand(in CommandContext context) => new(context.OtherTables, null);
 
-    /// <summary>The cluster version, as this silo knows it. Cheap enough for each call of a recipe.</summary>
-    public static int ClusterVersionOf(IReplicationHost host) => host.GetGroup(ReplicationGroups.Default).ClusterVersion;
-
-    public static EmptyStates OfCommand(in CommandContext context) =>
-        context.ClusterVersion >= SinceVersion ? new(context.OtherTables, null) : default;
-
-    /// <remarks>
-    /// Only marks go, which older releases handle too. A shard must not wait for its own version here, because the
-    /// transaction may have written the mark only to check it.
-    /// </remarks>
+    /// <remarks>Only marks go, because the transaction may have written a mark only to check it.</remarks>
     public static EmptyStates OfTransaction(IStateReader? collections) => new(null, collections);
 
     /// <summary>True if the dictionary with the name of a state has a record.</summary>

@@ -44,8 +44,7 @@ public sealed class ReplicatedStateAttribute(string stateName, string group = Re
     /// <remarks>
     /// Choose it for a state that is read many times within the lease, and that changes rarely. It also applies to
     /// <see cref="IReplicationGroup.GetState"/>, on silos and clients. The rates of the clocks must differ by at most
-    /// 20 %. Do not use it on virtual machines whose host can pause them without notice. Before cluster version 5, each
-    /// read asks the leader.
+    /// 20 %. Do not use it on virtual machines whose host can pause them without notice.
     /// </remarks>
     public string? ReadLease { get; set; }
 }

@@ -21,7 +21,7 @@ public static partial class RaftReplicationExtensions
         + "replica. Streams of state changes need one on every silo, because Orleans' default balancer divides the queues among all silos.";
 
     /// <summary>
-    /// Adds a persistent stream provider. Publishing returns when a majority has the event, and needs cluster version 3. The changes of
+    /// Adds a persistent stream provider. Publishing returns when a majority has the event. The changes of
     /// each replicated state of the group are a stream too (<see cref="GetStream{TState}"/>). Every subscriber receives every event at
     /// least once, in order, even when silos leave or fail. Requires <c>AddRaftReplication()</c> or <c>UseRemoteRaftReplication()</c>.
     /// </summary>

@@ -35,11 +35,10 @@ internal sealed class StreamFilters(InternalParts parts, IServiceProvider servic
         InternalParts.AddTo(services);
         services.TryAddSingleton<PullingAgents>();
         services.TryAddSingleton<LocalActivations>();
+        foreach (var announcement in StreamSilos.SingleCalls)
+            services.AddSingleton<IGrainPropertiesProvider>(announcement);
         services.AddSingleton<StreamSilos>().AddGrainService<StreamSilo>()
             .AddSingleton<IGrainPropertiesProvider>(StreamSilos.Answers)
-            .AddSingleton<IGrainPropertiesProvider>(StreamSilos.ReportsLoad)
-            .AddSingleton<IGrainPropertiesProvider>(StreamSilos.TakesRewinds)
-            .AddSingleton<IGrainPropertiesProvider>(StreamSilos.ReportsWork)
             .AddSingleton<StreamInternals>()
             .AddSingleton<CallFilterLists>()
             .AddSingleton<Outages>()

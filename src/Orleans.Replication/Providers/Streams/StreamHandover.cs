@@ -32,8 +32,6 @@ internal sealed class StreamHandover(CatalogContent catalog, string name, IServi
     {
         var cluster = services.GetService<IReplicationHost>()?.GetGroup(ReplicationGroups.Default)
             ?? throw Refuse("Only a silo with a replica can change its place.");
-        if (cluster.ClusterVersion < QueueKeys.OwnRouteSince)
-            throw Refuse($"That needs cluster version {QueueKeys.OwnRouteSince}. 'status' shows what the rise waits for.");
         if (catalog.FindMoveWithQueues() is { } moved)
             throw Refuse($"The move of '{moved.Name}' may take events along. Wait for its end.");
 
@@ -78,22 +76,6 @@ internal sealed class StreamHandover(CatalogContent catalog, string name, IServi
                 return;
             await new BulkLoad(group, cluster.Settings.MaxCommandBytes, _time) { Patience = TimeSpan.Zero, WaitsForSpace = false }
                 .RaiseAsync(counter, groupTime: default, cancellationToken).ConfigureAwait(false);
-        }
-    }
-
-    /// <summary>Checks that the provider can take over from one in another cluster.</summary>
-    /// <exception cref="ArgumentException">A log cannot skip the tokens of that cluster.</exception>
-    public async Task RequireTokensAboveAsync(long counter, CancellationToken cancellationToken)
-    {
-        if (!Exists(_from)
-            || services.GetService<IReplicationHost>()?.GetGroup(ReplicationGroups.Default).ClusterVersion >= QueueKeys.OwnRouteSince)
-            return;
-        var logs = await ReadLogsAsync(cancellationToken).ConfigureAwait(false);
-        if (logs.Any(log => log.Extent.Count > 0 && log.Extent.NextOffset - QueueKeys.FirstEventOffset <= counter))
-        {
-            throw new ArgumentException(
-                $"The export is from another cluster, and '{name}' has events. Before cluster version {QueueKeys.OwnRouteSince}, its "
-                + "tokens cannot rise above those that imported subscribers have stored. Run 'orleans-replication raise-version' first.");
         }
     }
 

@@ -33,18 +33,12 @@ internal sealed class StreamKind() : DataKind(DataNames.Streams, StreamPositionT
                     + "on all silos first.";
         }
 
-        return !move.OwnsPlace && own.Places.Intersect([group, move.From, move.To]).Any()
-            ? $"'{own.Name}' has its events among these states before cluster version {QueueKeys.OwnRouteSince}. Finish the upgrade first."
-            : null;
+        return null;
     }
 
     public override Task PrepareSetAsync(
         CatalogContent catalog, CatalogEntry next, IServiceProvider services, CancellationToken cancellationToken) =>
         new StreamHandover(catalog, next.Name, services).PrepareAsync(catalog.PlaceOf(next), cancellationToken);
-
-    public override Task CheckImportAsync(
-        CatalogContent catalog, string name, long counter, IServiceProvider services, CancellationToken cancellationToken) =>
-        new StreamHandover(catalog, name, services).RequireTokensAboveAsync(counter, cancellationToken);
 
     public override Task NotifyAsync(IReadOnlySet<GrainId> grains, IServiceProvider services) =>
         AgentRestart.AfterLoadAsync(grains, services);

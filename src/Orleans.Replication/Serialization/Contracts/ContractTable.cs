@@ -99,14 +99,11 @@ internal sealed record NotedContracts(long Version, IReadOnlyDictionary<StateAdd
 /// change writes the header, and expects the version from which it was planned. So of two builds that start at once, the
 /// second one is compared with the first. <c>catalog forget</c> removes the records of a state.
 /// </summary>
-internal sealed class ContractTable() : ProviderTable<ContractTable.Change[]>(TableName), IRestrictedTable, IVersionedTable
+internal sealed class ContractTable() : ProviderTable<ContractTable.Change[]>(TableName), IRestrictedTable
 {
     public const string TableName = "contracts";
-    public const int SinceVersion = 8;
 
     private static readonly byte[] HeaderKey = [0];
-
-    public int Layout => SinceVersion;
 
     /// <summary>Creates the command <c>format | count | (key | record)*</c>. An empty record is a removal.</summary>
     public static Command ToCommand(NotedContracts planned, IReadOnlyList<Change> changes)
@@ -125,20 +122,8 @@ internal sealed class ContractTable() : ProviderTable<ContractTable.Change[]>(Ta
     public static async Task<NotedContracts> ReadAsync(IGroupClient group, CancellationToken cancellationToken)
     {
         List<(ReadOnlyMemory<byte>, long, ReadOnlyMemory<byte>)> rows = [];
-        try
-        {
-            // The first releases cannot scan.
-            if (await group.FindAsync(TableName, HeaderKey, cancellationToken).ConfigureAwait(false) is null)
-                return NotedContracts.Empty;
-            await foreach (var page in group.ScanAsync(new(TableName), cancellationToken).ConfigureAwait(false))
-                rows.AddRange(page.Records.Select(record => (record.Key, record.Version, record.Value)));
-        }
-        catch (ReplicationConfigurationException) when (!group.HasReplica)
-        {
-            // A silo of an earlier release has no such table.
-            return NotedContracts.Empty;
-        }
-
+        await foreach (var page in group.ScanAsync(new(TableName), cancellationToken).ConfigureAwait(false))
+            rows.AddRange(page.Records.Select(record => (record.Key, record.Version, record.Value)));
         return Collect(rows);
     }
 

@@ -38,11 +38,10 @@ internal sealed partial class AliasHistory(IServiceProvider services) : ILifecyc
         services.GetService<LifecycleLoops>()?.Subscribe(lifecycle, "recording of class names", stage, RecordAsync);
     }
 
-    /// <summary>Returns the aliases that a class name has had; none before the cluster has the table.</summary>
+    /// <summary>Returns the aliases that a class name has had.</summary>
     /// <exception cref="ReplicationUnavailableException">The group did not answer.</exception>
     public async Task<IReadOnlyList<string>> FindAsync(string name, CancellationToken cancellationToken) =>
-        [.. (await _table.ReadAsync(TypeNameTable.Prefix(name), cancellationToken).ConfigureAwait(false) ?? [])
-            .Select(pair => pair.Alias)];
+        [.. (await _table.ReadAsync(TypeNameTable.Prefix(name), cancellationToken).ConfigureAwait(false)).Select(pair => pair.Alias)];
 
     /// <summary>False for grain interfaces, and for the types of Orleans and of this package, whose names do not change.</summary>
     private static bool IsOfApplication(Type type) => !typeof(IAddressable).IsAssignableFrom(type)
@@ -59,12 +58,10 @@ internal sealed partial class AliasHistory(IServiceProvider services) : ILifecyc
         {
             try
             {
-                if (await _table.ReadAsync([], stopping).ConfigureAwait(false) is { } recorded)
-                {
-                    FindReused(recorded);
-                    await _table.AddAsync(own.Except(recorded), stopping).ConfigureAwait(false);
-                    return;
-                }
+                var recorded = await _table.ReadAsync([], stopping).ConfigureAwait(false);
+                FindReused(recorded);
+                await _table.AddAsync(own.Except(recorded), stopping).ConfigureAwait(false);
+                return;
             }
             catch (Exception error) when (error is ReplicationException or ArgumentException)
             {

@@ -46,7 +46,6 @@ internal sealed partial class NoteStore(
         {
             notes = await table.ReadOwnCopyAsync(
                 TypeNameTable.Prefix(NameOf(grainType, stateName)), _stopping.Token).ConfigureAwait(false);
-            return true;
         }).ConfigureAwait(false);
         return notes?.ConvertAll(note => note.Alias) ?? [];
     }
@@ -83,7 +82,7 @@ internal sealed partial class NoteStore(
             TypeAlias[] batch;
             lock (_lock)
                 batch = [.. _waiting];
-            await RepeatAsync(() => TryAddAsync(batch)).ConfigureAwait(false);
+            await RepeatAsync(() => StoreAsync(batch)).ConfigureAwait(false);
             lock (_lock)
             {
                 _waiting.RemoveRange(0, batch.Length);
@@ -93,11 +92,9 @@ internal sealed partial class NoteStore(
         }
     }
 
-    /// <returns>False before the cluster has the table.</returns>
-    private async Task<bool> TryAddAsync(TypeAlias[] batch)
+    private async Task StoreAsync(TypeAlias[] batch)
     {
-        if (await table.ReadOwnCopyAsync([], _stopping.Token).ConfigureAwait(false) is not { } pairs)
-            return false;
+        var pairs = await table.ReadOwnCopyAsync([], _stopping.Token).ConfigureAwait(false);
         var stored = pairs.FindAll(IsNote);
         var (bytes, ofType, added) = (stored.Sum(SizeOf), stored.CountBy(TypeOf).ToDictionary(), new List<TypeAlias>());
         foreach (var note in batch.Except(stored))
@@ -116,18 +113,17 @@ internal sealed partial class NoteStore(
         }
 
         await table.AddAsync(added, _stopping.Token).ConfigureAwait(false);
-        return true;
     }
 
-    private async Task RepeatAsync(Func<Task<bool>> attempt)
+    private async Task RepeatAsync(Func<Task> attempt)
     {
         var pauses = TypeNameClient.Pauses;
         for (var pause = pauses.First; !_stopping.IsCancellationRequested; pause = pauses.After(pause))
         {
             try
             {
-                if (await attempt().ConfigureAwait(false))
-                    return;
+                await attempt().ConfigureAwait(false);
+                return;
             }
             catch (Exception error) when (error is ReplicationException and not ReplicationConfigurationException)
             {

@@ -45,36 +45,21 @@ internal sealed class TypeNameClient(IServiceProvider services)
             await Group.ProposeAsync(TypeNameTable.Add(batch), stopping).ConfigureAwait(false);
     }
 
-    /// <returns>Null before the cluster has the table.</returns>
-    public Task<List<TypeAlias>?> ReadAsync(byte[] prefix, CancellationToken cancellationToken) =>
+    public Task<List<TypeAlias>> ReadAsync(byte[] prefix, CancellationToken cancellationToken) =>
         ReadAsync(prefix, mayBeStale: false, cancellationToken);
 
     /// <summary>
     /// Like <see cref="ReadAsync(byte[], CancellationToken)"/>, but a replica in this process answers without its leader.
     /// </summary>
-    public Task<List<TypeAlias>?> ReadOwnCopyAsync(byte[] prefix, CancellationToken cancellationToken) =>
+    public Task<List<TypeAlias>> ReadOwnCopyAsync(byte[] prefix, CancellationToken cancellationToken) =>
         ReadAsync(prefix, mayBeStale: true, cancellationToken);
 
-    private async Task<List<TypeAlias>?> ReadAsync(byte[] prefix, bool mayBeStale, CancellationToken cancellationToken)
+    private async Task<List<TypeAlias>> ReadAsync(byte[] prefix, bool mayBeStale, CancellationToken cancellationToken)
     {
-        if (!await HasTableAsync(cancellationToken).ConfigureAwait(false))
-            return null;
         RecordRange[] ranges = [RecordRange.Prefix(prefix)];
         using var snapshot = mayBeStale
             ? await Group.ReadAgainAsync(TypeNameTable.TableName, ranges, cancellationToken).ConfigureAwait(false)
             : await Group.ReadAsync(TypeNameTable.TableName, ranges, cancellationToken).ConfigureAwait(false);
         return [.. snapshot.Scan(prefix).Select(row => TypeNameTable.ReadKey(row.Key.Span))];
-    }
-
-    private async Task<bool> HasTableAsync(CancellationToken cancellationToken)
-    {
-        if (services.GetService<AccessClient>() is not { } access)
-            return services.GetRequiredService<IReplicationHost>()
-                .GetGroup(ReplicationGroups.Default).ClusterVersion >= TypeNameTable.Since;
-
-        // Each answer of a silo reports the version.
-        if (!access.HasVersion3)
-            (await Group.ReadAsync(AccessClient.ProbedTable, [], cancellationToken).ConfigureAwait(false)).Dispose();
-        return access.HasVersion3;
     }
 }

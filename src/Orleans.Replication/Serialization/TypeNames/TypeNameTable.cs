@@ -11,16 +11,10 @@ namespace Orleans.Replication.Serialization.TypeNames;
 /// record is empty. Pairs are only added. Only the group <c>default</c> has any. The <see cref="NoteStore"/> adds pairs
 /// whose name no class can have.
 /// </summary>
-internal sealed class TypeNameTable() : ProviderTable<IReadOnlyList<TypeAlias>>(TableName), IRemoteTable, IVersionedTable
+internal sealed class TypeNameTable() : ProviderTable<IReadOnlyList<TypeAlias>>(TableName), IRemoteTable
 {
     /// <summary>The table's name.</summary>
     public const string TableName = "type-names";
-
-    /// <summary>The cluster version that introduced the table.</summary>
-    public const int Since = 3;
-
-    /// <inheritdoc/>
-    public int Layout => Since;
 
     /// <summary>Gives every group this table.</summary>
     public static void Register(IServiceCollection services) => GroupTables.Register(services, (_, _) => new TypeNameTable());

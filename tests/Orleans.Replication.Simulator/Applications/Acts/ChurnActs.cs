@@ -15,9 +15,8 @@ internal sealed class ChurnActs(ApplicationWorld world)
 
     public IEnumerable<Act> All => [new("churn", CanLeaveNothing ? 4 : 0, ChurnAsync)];
 
-    /// <summary>A migration keeps tombstones and receipts, and before version 5 the recipes keep their records.</summary>
-    private bool CanLeaveNothing =>
-        world is { Users.Version: >= 5, Settings: { Store: StorePhase.Here, StreamsIdleAfter: not null } };
+    /// <summary>A migration keeps tombstones and receipts.</summary>
+    private bool CanLeaveNothing => world.Settings is { Store: StorePhase.Here, StreamsIdleAfter: not null };
 
     public async Task ChurnAsync()
     {

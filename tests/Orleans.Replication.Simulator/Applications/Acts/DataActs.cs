@@ -64,8 +64,6 @@ internal sealed class DataActs(ApplicationWorld world)
         }
 
         _users.Version = backup.Version;
-
-        // Silos that speak only version 3 refuse to publish after a restore.
         await world.Deployment.ReplaceAllAsync(world.Settings with { RestoreFrom = backup.File, Version = ClusterVersions.Newest });
     }
 

@@ -3,9 +3,6 @@ namespace Orleans.Replication.Simulator.Applications;
 /// <summary>Moves between groups and shard sets, and changes of the catalog.</summary>
 internal sealed class PlaceActs(ApplicationWorld world)
 {
-    /// <summary>Until then, streams keep their place, and so do the states of their group.</summary>
-    private const string BeforeVersion4 = "cluster version 4";
-
     private static readonly string[] Movable =
     [
         "states/default", "storage/Default", "storage/PubSubStore", "journals/Default", "durable-journals/Default",
@@ -35,7 +32,7 @@ internal sealed class PlaceActs(ApplicationWorld world)
         {
             var target = _moved.Contains(name) ? _sim.Pick($"--to {HomeOf(name)}", "--shards 1", "--shards 2") : "--shards 2";
             _moved.Add(name);
-            await _terminal.RequireAsync($"move {name} {target} --yes --no-wait", BeforeVersion4);
+            await _terminal.RequireAsync($"move {name} {target} --yes --no-wait");
             if (_sim.Chance(0.15))
                 await _terminal.RunAsync($"move {name} --cancel --no-wait");
         }
@@ -79,7 +76,7 @@ internal sealed class PlaceActs(ApplicationWorld world)
         await world.Users.CheckAsync();
         string[] places = [ReplicationGroups.Default, Settings.Group, world.Settings.Place];
         var place = _sim.Pick(places.Except([world.Settings.StreamPlace]).ToList());
-        var reply = await _terminal.RequireAsync($"catalog set streams/{Settings.Streams} {place}", BeforeVersion4);
+        var reply = await _terminal.RequireAsync($"catalog set streams/{Settings.Streams} {place}");
         world.Users.Start();
         if (reply.IsDone)
             await world.Deployment.RollOutAsync(world.Settings with { StreamPlace = place });

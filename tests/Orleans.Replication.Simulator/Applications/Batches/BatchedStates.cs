@@ -120,24 +120,6 @@ internal static class BatchedStates
     }
 
     [Scenario]
-    public static async Task Batches_begin_with_cluster_version_7(Simulation sim)
-    {
-        var it = await RaffleCluster.StartAsync(sim, settings => settings with { Version = 6 });
-        var upgraded = it.World.Settings with { Version = ClusterVersions.Newest };
-        await it.Callers.AccompanyAsync(() => it.World.Deployment.RollOutAsync(upgraded, [.. it.Nodes.Skip(1)]), Ms(200));
-        it.RequireAll(it.Callers.History.Calls, call => call.Answer is not { IsBatched: true });
-        await it.Callers.AccompanyAsync(() => it.World.Deployment.RollOutAsync(upgraded, [it.Nodes[0]]), Ms(200));
-
-        var before = it.Callers.History.Calls.Count;
-        await it.Callers.AccompanyAsync(() => it.World.Terminal.RequireAsync("raise-version"), Ms(5));
-        it.RequireAll(it.Callers.History.Calls.Skip(before), call => call.Error is null or OperationRejectedException);
-
-        // A client learns the version later.
-        await it.Callers.AccompanyAsync(() => sim.Delay(Seconds(20)), Seconds(1));
-        await it.EndAsync();
-    }
-
-    [Scenario]
     public static async Task A_state_moves_to_shards_and_back_under_load(Simulation sim)
     {
         var it = await RaffleCluster.StartAsync(sim);

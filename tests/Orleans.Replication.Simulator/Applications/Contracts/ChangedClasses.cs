@@ -244,26 +244,6 @@ internal static class ChangedClasses
         sim.Require(noted.Any() && noted.All(state => state.GrainType != DeviceBuilds.Type), "The contract stays, or all are gone.");
     }
 
-    /// <summary>A silo with <see cref="Settings.Version"/> 7 holds the cluster at the version of release 0.6.0.</summary>
-    [Scenario]
-    public static async Task Beside_earlier_releases_nothing_is_noted_and_those_builds_can_return(Simulation sim)
-    {
-        var it = await DeviceCluster.StartAsync(
-            sim, settings => settings with { Version = ContractTable.SinceVersion - 1, HasWorker = true });
-        var upgraded = it.With(typeof(Breaking)) with { Version = ClusterVersions.Newest };
-        await it.RequireStartAsync(it.Silos[0], upgraded);
-        await it.RequireStartAsync(it.Deployment.Nodes[^1], upgraded);
-        await sim.Delay(Seconds(10));
-        sim.Require((await DeviceCluster.ReadNotedAsync(it.Silos[0])).Version == 0, "A contract was noted before the rise.");
-
-        await it.Deployment.RollOutAsync(it.With(typeof(First)));
-        await it.Terminal.RequireAsync("raise-version");
-        await sim.Delay(Seconds(15));
-        await it.RequireRefusalAsync(it.Silos[1], it.With(typeof(Breaking)));
-        await it.RequireStartAsync(it.Silos[1], it.With(typeof(First)));
-        await it.RequireStartAsync(it.Silos[0], it.With(typeof(Breaking)));
-    }
-
     [Scenario]
     public static async Task A_build_that_will_be_refused_runs_no_operation_while_it_leads(Simulation sim)
     {

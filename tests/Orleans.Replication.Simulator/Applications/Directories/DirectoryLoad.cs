@@ -10,10 +10,6 @@ internal static class DirectoryLoad
     public static Task The_entries_of_a_lost_silo_are_removed_in_steps(Simulation sim) => LoseSiloAsync(sim, grains: 700);
 
     [Scenario]
-    public static Task Before_cluster_version_7_the_entries_are_removed_one_by_one(Simulation sim) =>
-        LoseSiloAsync(sim, grains: 300, version: 6);
-
-    [Scenario]
     public static Task Few_entries_that_do_not_fit_into_one_command_are_removed(Simulation sim) =>
         LoseSiloAsync(sim, grains: 240);
 
@@ -106,10 +102,10 @@ internal static class DirectoryLoad
         await RequireNumbersAsync(silos[0], grains, 1);
     }
 
-    private static async Task LoseSiloAsync(Simulation sim, int grains, int? version = null)
+    private static async Task LoseSiloAsync(Simulation sim, int grains)
     {
         var settings = ForAllGrains(sim, options => options.MaxCommandBytes = 8 << 10) with { HasWorker = true };
-        var silos = (await StartAsync(sim, settings with { Version = version ?? settings.Version })).Silos;
+        var silos = (await StartAsync(sim, settings)).Silos;
         var survivor = await FillAsync(silos[0], 5);
         var lost = await AddressOfAsync(silos[2]);
         await CallAllAsync(silos[2], grains, grain => grain.Read());

@@ -110,8 +110,6 @@ internal static class FormerLeases
 
     private sealed class WithoutReleases(LeaseClient inner) : ILeaseClient
     {
-        public ValueTask<bool> IsOfferedAsync(CancellationToken cancellationToken) => inner.IsOfferedAsync(cancellationToken);
-
         public ValueTask<LeaseAnswer> AskAsync(LeaseRequest request, CancellationToken cancellationToken) =>
             request.Wish == LeaseWish.Release
                 ? throw new ReplicationUnavailableException("Releases are refused.")

@@ -131,13 +131,13 @@ internal sealed record Settings(OtherStore OldStore, OtherStore NextStore)
             DeletesOnClear = sim.Chance(0.5),
             IsRelaxed = sim.Chance(0.85),
             MapsOldRows = sim.Chance(0.5),
-            Version = sim.Chance(0.2) ? sim.Dice.Next(ClusterVersions.Unstated, ClusterVersions.Newest) : ClusterVersions.Newest,
+            Version = sim.Chance(0.2) ? ClusterVersions.Oldest : ClusterVersions.Newest,
             Store = sim.Chance(0.3) ? sim.Pick(StorePhase.Before, StorePhase.MovingOut) : StorePhase.Here,
             RefusesStrangers = sim.Chance(0.5),
             Expiry = sim.Pick<TimeSpan?>(null, Declarations.Short, Declarations.Long),
             IndexesBatches = true,
         };
-        return drawn is { Silos: 4, Version: >= 4 } ? drawn with { HasStandby = sim.Chance(0.5), HasZones = sim.Chance(0.5) } : drawn;
+        return drawn.Silos == 4 ? drawn with { HasStandby = sim.Chance(0.5), HasZones = sim.Chance(0.5) } : drawn;
     }
 
     public void Apply(ISiloBuilder silo, Node node)

@@ -48,7 +48,7 @@ internal sealed class LeasedWorld
             HasClient = sim.Chance(0.5),
             StreamPlace = ReplicationGroups.Default,
             IsRelaxed = sim.Chance(0.7),
-            Version = sim.Chance(0.15) ? ReadLeaseTable.SinceVersion - 1 : ClusterVersions.Newest,
+            Version = sim.Chance(0.15) ? ClusterVersions.Oldest : ClusterVersions.Newest,
             ReadLease = sim.Pick([.. Leases, .. Leases[1..], .. Leases[1..]]),
         });
         sim.Description += $", read lease {world.Lease}";
@@ -237,7 +237,7 @@ internal sealed class LeasedWorld
 
     private async Task RequireSettledAsync()
     {
-        var isLeased = Lease > TimeSpan.Zero && _world.Users.Version >= ReadLeaseTable.SinceVersion;
+        var isLeased = Lease > TimeSpan.Zero;
         await RequireAsync(Ends, async () => await FindLeasesAsync(_world.Deployment) is var stored
             && stored.All(lease => isLeased && lease.Length == Lease) ? null : $"The leases are {string.Join(", ", stored)}.");
         foreach (var (node, state) in Nodes.SelectMany(node => _states.Select(state => (node, state))))

@@ -167,44 +167,6 @@ internal sealed class ReadLeases
     }
 
     [Scenario]
-    public static async Task An_older_client_reads_and_gets_a_clear_refusal_of_its_change(Simulation sim)
-    {
-        var settings = Settings.Default(sim) with { StreamPlace = ReplicationGroups.Default };
-        var it = await StartAsync(sim, settings with
-        {
-            Client = (client, node) =>
-                settings.Apply(client.Configure<RaftReplicationOptions>(old => old.NewestVersion = 4), node),
-        });
-        var writing =
-            await Task.WhenAny(it.Client.CallAsync(services => it._state.In(services).ApplyAsync(new SetPermit(1)).AsTask()));
-        sim.Require(
-            writing.Exception?.InnerException is ReplicationConfigurationException { Message: var text }
-                && text.Contains("has a read lease. Nothing was written", StringComparison.Ordinal),
-            $"{writing.Exception}");
-        await sim.Delay(Ms(50));
-        sim.Require(await LeasedWorld.FindLeasesAsync(it._world.Deployment) is [{ Open: [] }], "An announcement is left.");
-        sim.Require(
-            await it._state.WriteAsync(it.Client, (services, n) => it._state.GrainIn(services).Set(n)), "The grain fails.");
-    }
-
-    [Scenario]
-    public static async Task Before_cluster_version_5_no_lease_is_stored_and_no_read_is_reused(Simulation sim)
-    {
-        var it = new ReadLeases(sim, Settings.Default(sim) with { Version = 4 });
-        await it.BeginReadingAsync();
-        await sim.Delay(Seconds(20));
-        var before = await it.CountCommandsAsync();
-        await sim.Delay(Seconds(10));
-        sim.Require(sim.Counts.GetValueOrDefault("local reads") == 0, "A read was reused.");
-
-        // The silos need about one command a second for their directory. Each of the four readers would add one.
-        var commands = await it.CountCommandsAsync() - before;
-        sim.Require(commands < 20, $"The group has got {commands} commands.");
-        await new MachineActs(it._world).UpgradeAsync();
-        await it.RequireLocalAsync(Seconds(10));
-    }
-
-    [Scenario]
     public static async Task A_build_with_a_shorter_lease_ends_the_longer_one_without_a_stale_read(Simulation sim)
     {
         var it = new ReadLeases(sim, Settings.Default(sim));

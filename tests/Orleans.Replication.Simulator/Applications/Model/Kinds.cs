@@ -22,8 +22,6 @@ internal enum Traits
 
     /// <summary>The numbers are events of a stream.</summary>
     Streamed = 16,
-
-    NeedsVersion3 = 32,
     Plain = Fresh | Refuses | OneEntry,
 }
 
@@ -42,19 +40,19 @@ internal sealed record Kind(string Type, Traits Traits)
         new("pair", Traits.None),
         new("replicated", Traits.Plain),
         new("batched", Traits.Plain),
-        new("dictionary", Traits.Plain | Traits.NeedsVersion3),
-        new("shelf", Traits.Plain | Traits.NeedsVersion3),
-        new("queue", Traits.Fresh | Traits.Refuses | Traits.NeedsVersion3),
+        new("dictionary", Traits.Plain),
+        new("shelf", Traits.Plain),
+        new("queue", Traits.Fresh | Traits.Refuses),
         new("recipes", Traits.None),
-        new("subscriber", Traits.Streamed | Traits.Refuses | Traits.NeedsVersion3),
-        new("sharedsubscriber", Traits.Streamed | Traits.Refuses | Traits.NeedsVersion3),
-        new("till", Traits.Streamed | Traits.Refuses | Traits.NeedsVersion3) { Open = grain => new Publisher(grain) },
-        new("resuming", Traits.Streamed | Traits.Refuses | Traits.NeedsVersion3) { Open = grain => new Publisher(grain) },
-        new("rare", Traits.Streamed | Traits.Refuses | Traits.NeedsVersion3) { Open = grain => new Publisher(grain) },
+        new("subscriber", Traits.Streamed | Traits.Refuses),
+        new("sharedsubscriber", Traits.Streamed | Traits.Refuses),
+        new("till", Traits.Streamed | Traits.Refuses) { Open = grain => new Publisher(grain) },
+        new("resuming", Traits.Streamed | Traits.Refuses) { Open = grain => new Publisher(grain) },
+        new("rare", Traits.Streamed | Traits.Refuses) { Open = grain => new Publisher(grain) },
         new("follower", Traits.Streamed | Traits.Refuses),
         new("watchedstate", Traits.Plain) { Open = grain => new StateWatcher(grain) },
-        new("watcheditems", Traits.Plain | Traits.NeedsVersion3) { Open = grain => new DictionaryWatcher(grain) },
-        new("watchedlog", Traits.Plain | Traits.NeedsVersion3) { Open = grain => new LogWatcher(grain) },
+        new("watcheditems", Traits.Plain) { Open = grain => new DictionaryWatcher(grain) },
+        new("watchedlog", Traits.Plain) { Open = grain => new LogWatcher(grain) },
     ];
 
     public Func<GrainId, Caller> Open { get; init; } = grain => new(grain);

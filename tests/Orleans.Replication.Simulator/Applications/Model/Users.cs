@@ -9,8 +9,7 @@ internal sealed class Users(Deployment deployment, IReadOnlyList<Row> rows)
     /// <summary>The cluster version, as far as the operator has raised it.</summary>
     public int Version { get; set; } = deployment.Settings.Version;
 
-    public IReadOnlyList<Row> Rows =>
-        [.. rows.Where(row => Version >= 3 || !row.Kind.Is(Traits.NeedsVersion3))];
+    public IReadOnlyList<Row> Rows => rows;
 
     private Simulation Sim => deployment.Sim;
 

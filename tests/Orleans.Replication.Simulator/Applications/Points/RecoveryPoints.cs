@@ -37,7 +37,7 @@ internal static class RecoveryPoints
     public static async Task A_chain_continues_through_a_rise_of_the_cluster_version(Simulation sim)
     {
         var store = new PointStore(sim);
-        var settings = SettingsOf(sim, store, hasShards: true, _ => { }) with { Version = PointLink.SinceVersion };
+        var settings = SettingsOf(sim, store, hasShards: true, _ => { }) with { Version = ClusterVersions.Oldest };
         var world = new ApplicationWorld(sim, settings, [Kind.Named("replicated")]);
         await world.StartAsync();
         await world.Points!.MergeNextAsync();

@@ -17,9 +17,9 @@ internal sealed class DeletedRecipes
     private readonly Terminal _terminal;
     private Tokens _last;
 
-    private DeletedRecipes(Simulation sim, int silos = 1, int version = ClusterVersions.Newest)
+    private DeletedRecipes(Simulation sim, int silos = 1)
     {
-        (_sim, _cluster) = (sim, new(sim, Settings.Default(sim) with { Silos = silos, Version = version }));
+        (_sim, _cluster) = (sim, new(sim, Settings.Default(sim) with { Silos = silos }));
         _terminal = new(_cluster);
     }
 
@@ -86,37 +86,34 @@ internal sealed class DeletedRecipes
     }
 
     [Scenario]
-    public static async Task Empty_recipes_keep_their_records_until_version_5_and_then_go_like_deleted_locks(Simulation sim)
+    public static async Task An_empty_recipe_that_was_imported_is_deleted_after_the_next_start(Simulation sim)
     {
-        var app = new DeletedRecipes(sim, version: 4);
+        var app = new DeletedRecipes(sim);
         await app._cluster.StartAsync();
-        await app.AcquireAsync();
-        await app.ReleaseAsync();
-        await app.CallAsync(async grains =>
-        {
-            foreach (var key in (string[])["empty", "used"])
-            {
-                await grains.GetGrain<IMapGrain<int>>(key).Set("a", 1);
-                await grains.GetGrain<ISchedulerGrain>(key).Schedule("a", "");
-                await grains.GetGrain<ICounterGrain>(key).Add();
-            }
+        await app.CallAsync(grains => grains.GetGrain<ICounterGrain>("used").Add().AsTask());
+        await StoreEmptyCounterAsync(app._terminal, app._cluster.Silos[0]);
+        sim.Require((await app.StoredKeysAsync()).Count == 2, "The empty counter has no record.");
 
-            await grains.GetGrain<ICounterGrain>("empty").Reset();
-            await grains.GetGrain<ISchedulerGrain>("empty").Remove("a");
-            await grains.GetGrain<IMapGrain<int>>("empty").Remove("a");
-            return await grains.GetGrain<ILockGrain>("used").TryAcquire("owner", Lease);
-        });
-        await sim.Delay(Seconds(40));
-        sim.Require((await app.StoredKeysAsync()).Count == 10, "Version 4 has deleted a record.");
-
-        await app._cluster.RestartAsync(app._cluster.Settings with { Version = ClusterVersions.Newest });
-        await app._terminal.RequireAsync("raise-version");
+        await app._cluster.RestartAsync(app._cluster.Settings);
 
         var left = await Patience.RetryAsync(sim, async () =>
-            await app.StoredKeysAsync() is var keys
-                && keys is ["used", "used", "used", "used"] ? null : string.Join(", ", keys));
+            await app.StoredKeysAsync() is var keys && keys is ["used"] ? null : string.Join(", ", keys));
         sim.Require(left is null, $"These states are left: {left}");
-        await app.AcquireAsync();
+    }
+
+    /// <summary>Stores a counter with the value 0, as an old export or an old data folder may have one.</summary>
+    public static async Task StoreEmptyCounterAsync(Terminal terminal, Node silo)
+    {
+        var grain = await silo.CallAsync(async services =>
+        {
+            var counter = services.GetRequiredService<IGrainFactory>().GetGrain<ICounterGrain>("empty");
+            await counter.Add(41);
+            return counter.GetGrainId();
+        });
+        var file = terminal.NewFile();
+        await terminal.RequireAsync($"export {file} --type {grain.Type} --prefix empty");
+        File.WriteAllText(file, File.ReadAllText(file).Replace("\"Value\":41", "\"Value\":0", StringComparison.Ordinal));
+        await terminal.RequireAsync($"import {file} --overwrite");
     }
 
     private Task<T> CallAsync<T>(Func<IGrainFactory, Task<T>> call) =>

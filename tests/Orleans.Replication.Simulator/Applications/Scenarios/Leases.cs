@@ -156,8 +156,6 @@ internal static class Leases
             return who;
         }
 
-        public ValueTask<bool> IsOfferedAsync(CancellationToken cancellationToken) => Inner.IsOfferedAsync(cancellationToken);
-
         public ValueTask<LeaseAnswer> AskAsync(LeaseRequest request, CancellationToken cancellationToken) =>
             IsCut ? throw new ReplicationUnavailableException("The link is cut.") : Inner.AskAsync(request, cancellationToken);
     }

@@ -55,15 +55,12 @@ internal static class Sites
     }
 
     [Scenario]
-    public static async Task A_learner_becomes_a_standby_only_at_version_4_and_a_voter_never(Simulation sim)
+    public static async Task A_learner_becomes_a_standby_and_a_voter_never(Simulation sim)
     {
-        var world = await StartAsync(sim, settings => settings with { Version = 3 });
-        var (deployment, plain) = (world.Deployment, world.Settings with { Version = 4 });
-        await deployment.RollOutAsync(plain);
+        var world = await StartAsync(sim, settings => settings);
+        var (deployment, plain) = (world.Deployment, world.Settings);
         var members = await MembersAsync(deployment.Silos[0], ReplicationGroups.Default);
         var learner = deployment.Silos.Single(silo => members[silo.PeerId] == RaftMemberRole.Learner);
-        await RequireRefusedAsync(learner, "needs cluster version 4");
-        await world.Terminal.RequireAsync("raise-version");
         await RequireRefusedAsync(deployment.Silos.First(silo => silo != learner), "is a voter");
 
         await RestartAsStandbyAsync(learner);

@@ -1,5 +1,4 @@
 using Microsoft.Extensions.DependencyInjection;
-using Orleans.Configuration;
 using Orleans.Replication.Groups;
 
 namespace Orleans.Replication.Simulator.Applications;
@@ -8,50 +7,26 @@ namespace Orleans.Replication.Simulator.Applications;
 internal static class StreamsTokens
 {
     [Scenario]
-    public static async Task Tokens_rise_after_the_restore_of_a_backup_of_version_3(Simulation sim)
+    public static async Task Tokens_rise_after_the_restore_of_a_backup_of_the_oldest_version(Simulation sim)
     {
-        var (app, _) = await RestoreAsync(sim, holdTime: TimeSpan.FromDays(1));
+        var (app, terminal, file) = await StartAsync(sim, ClusterVersions.Oldest);
+        await terminal.RequireAsync($"backup {file}");
+        await DeliverAsync(app, 2);
+        await app.Cluster.ReplaceAllAsync(app.Cluster.Settings with { RestoreFrom = file, Version = ClusterVersions.Newest });
         await DeliverAsync(app, 3);
+
+        var status = await terminal.RequireAsync("status");
+        sim.Require(status.Says($"Cluster version {ClusterVersions.Oldest}"), $"The restore has ended the hold time: {status}");
     }
 
     [Scenario]
-    public static async Task A_restored_cluster_that_is_held_at_version_3_refuses_to_repeat_tokens(Simulation sim)
-    {
-        var (app, terminal) = await RestoreAsync(sim, Timeout.InfiniteTimeSpan);
-        var error = (await Task.WhenAny(app.PublishAsync("inbox", 99))).Exception?.InnerException;
-        sim.Require(
-            error is ReplicationUnavailableException && error.Message.Contains("raise-version", StringComparison.Ordinal),
-            $"The events were not refused. {error}");
-        await terminal.RequireAsync("raise-version");
-        await DeliverAsync(app, 3);
-    }
-
-    [Scenario]
-    public static async Task Tokens_rise_after_an_import_into_a_new_cluster_of_version_3(Simulation sim)
+    public static async Task Tokens_rise_after_an_import_into_a_new_cluster(Simulation sim)
     {
         var (app, terminal, file) = await StartAsync(sim, ClusterVersions.Newest);
         await terminal.RequireAsync($"export {file}");
-        await app.Cluster.ReplaceAllAsync(app.Cluster.Settings with { Version = 3 });
-        await terminal.RequireAsync($"import {file} --keep-existing");
-        await DeliverAsync(app, 2);
-    }
-
-    [Scenario]
-    public static async Task A_cluster_of_version_3_with_events_imports_only_its_own_exports(Simulation sim)
-    {
-        var (app, terminal, file) = await StartAsync(sim, version: 3);
-        await AgeAsync(app);
-        await terminal.RequireAsync($"export {file}");
-        await terminal.RequireAsync($"import {file} --overwrite");
-        await DeliverAsync(app, 2);
         await app.Cluster.ReplaceAllAsync(app.Cluster.Settings);
-        await app.PublishAsync("users", 1);
-        var reply = await terminal.RunAsync($"import {file} --keep-existing");
-        sim.Require(!reply.IsDone && reply.Says("raise-version"), $"The import was not refused: {reply.Output}");
-        await app.Cluster.RestartAsync(app.Cluster.Settings with { Version = ClusterVersions.Newest });
-        await terminal.RequireAsync("raise-version");
         await terminal.RequireAsync($"import {file} --keep-existing");
-        await DeliverAsync(app, 3);
+        await DeliverAsync(app, 2);
     }
 
     [Scenario]
@@ -78,20 +53,6 @@ internal static class StreamsTokens
         await app.Cluster.StartAsync();
         await DeliverAsync(app, 1);
         return (app, terminal, terminal.NewFile());
-    }
-
-    private static async Task<(Inboxes App, Terminal Terminal)> RestoreAsync(Simulation sim, TimeSpan holdTime)
-    {
-        var (app, terminal, file) = await StartAsync(sim, version: 3);
-        await terminal.RequireAsync($"backup {file}");
-        await DeliverAsync(app, 2);
-        await app.Cluster.ReplaceAllAsync(app.Cluster.Settings with
-        {
-            RestoreFrom = file,
-            Version = ClusterVersions.Newest,
-            More = app.Cluster.Settings.More + (silo => silo.Configure<RaftReplicationOptions>(all => all.UpgradeHoldTime = holdTime)),
-        });
-        return (app, terminal);
     }
 
     /// <summary>Gives the group of the events the counter of a long history.</summary>

@@ -36,7 +36,6 @@ internal static class StuckJobs
         var it = await RuledCluster.StartAsync(sim, settings => settings with
         {
             Silos = 1,
-            Version = job == JobKind.EmptyStateSweeper ? 4 : settings.Version,
             Store = job == JobKind.ReceiptSweeper ? StorePhase.Before : StorePhase.Here,
             More = silo => silo.Services.AddReplicatedTable(ReplicationGroups.Default, (_, _) => refusal),
         });
@@ -107,15 +106,9 @@ internal static class StuckJobs
                 await world.Terminal.RequireAsync("catalog forget move-in/reminders");
                 return "The sweep of reminder receipts";
             default:
-                await silo.CallAsync(async services =>
-                {
-                    var counter = services.GetRequiredService<IGrainFactory>().GetGrain<ICounterGrain>("a");
-                    await counter.Add();
-                    await counter.Reset();
-                    return true;
-                });
+                await DeletedRecipes.StoreEmptyCounterAsync(world.Terminal, silo);
                 refusal.Table = "states";
-                await new MachineActs(world).UpgradeAsync();
+                await world.Deployment.RestartAsync(world.Settings);
                 return "The sweep of empty recipes";
         }
 

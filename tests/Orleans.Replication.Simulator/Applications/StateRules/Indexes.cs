@@ -84,13 +84,9 @@ internal static class Indexes
     [Scenario]
     public static async Task An_index_waits_for_all_silos_survives_a_rollout_and_is_erased_after_its_removal(Simulation sim)
     {
-        var it = await RuledCluster.StartAsync(sim, settings => settings with { Version = 4 });
+        var it = await RuledCluster.StartAsync(sim, settings => settings);
         await it.WriteAsync("a", false, "x");
-        await it.RollOutAsync(Never);
-        await it.RequireAsync(it.FindAlarmAsync, "waits for cluster version 5");
-        await it.World.Deployment.RollOutAsync(it.World.Settings with { Version = ClusterVersions.Newest });
-        await it.RollOutAsync(null, it.Silos[2]);
-        await it.World.Terminal.RequireAsync("raise-version");
+        await it.RollOutAsync(Never, it.Silos[0], it.Silos[1]);
         await it.World.Terminal.RequireAsync($"transfer --to {it.Silos[0].PeerId}", "already");
         await it.RequireAsync(it.FindAlarmAsync, "waits for these silos");
         await it.RequireAsync(async () => await it.ShowAsync(false), "does not have it yet");

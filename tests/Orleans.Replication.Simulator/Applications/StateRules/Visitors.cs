@@ -29,12 +29,10 @@ internal sealed class Visitors(ApplicationWorld world)
 
     public IEnumerable<Act> All => world.Settings.Expiry is null ? [] :
     [
-        new("rebuild an index", HasRules ? 2 : 0, RebuildAsync),
+        new("rebuild an index", 2, RebuildAsync),
         new("a build without rules", 2, RollBackAsync),
-        new("another period", HasRules ? 3 : 0, ChangePeriodAsync),
+        new("another period", 3, ChangePeriodAsync),
     ];
-
-    private bool HasRules => world.Users.Version >= 5;
 
     public void Start()
     {
@@ -49,7 +47,7 @@ internal sealed class Visitors(ApplicationWorld world)
     {
         _isEnding = true;
         await _visiting;
-        if (world.Settings.Expiry is null || !HasRules)
+        if (world.Settings.Expiry is null)
             return;
         foreach (var (key, isReplicated) in new[] { ("a", false), ("b/c", false), ("a", true), ("d", true) })
         {

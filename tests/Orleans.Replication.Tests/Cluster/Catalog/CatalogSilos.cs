@@ -35,7 +35,8 @@ internal sealed class CatalogSilos : IAsyncDisposable
 
     public string Group { get; set; } = ReplicationGroups.Default;
 
-    public int Speaks { get; set; } = ClusterVersions.Newest;
+    /// <summary>While false, no catalog is stored, as in the data of the first releases.</summary>
+    public bool MayHaveCatalog { get; set; } = true;
 
     public Type? GrainClass { get; set; }
 
@@ -124,15 +125,31 @@ internal sealed class CatalogSilos : IAsyncDisposable
 
     private void Configure(ISiloBuilder silo)
     {
-        var (service, group, speaks, grainClass, configure) = (Service, Group, Speaks, GrainClass, Options);
+        var (service, group, grainClass, configure) = (Service, Group, GrainClass, Options);
+        silo.Services.AddReplicatedTable(ReplicationGroups.Default, (_, _) => new CatalogRefusal(this));
         silo.Services.AddHealthChecks().AddRaftReplicationHealthChecks();
         silo.Configure<ClusterOptions>(cluster => cluster.ServiceId = service)
             .Configure<GrainTypeOptions>(types => types.Classes.UnionWith(grainClass is null ? [] : [grainClass]))
             .AddRaftGrainStorage(Provider, options => options.Group = group)
             .AddRaftReplication(options =>
             {
-                (options.Groups, options.NewestVersion, options.AccessToken) = (["a"], speaks, AccessCluster.Token);
+                (options.Groups, options.AccessToken) = (["a"], AccessCluster.Token);
                 configure?.Invoke(options);
             });
+    }
+
+    private sealed class CatalogRefusal(CatalogSilos silos) : ICompanionTable
+    {
+        public string Name => "refusal";
+
+        public bool Accompanies(string table) => table == CatalogTable.TableName;
+
+        public CommandOutcome Apply(in CommandContext context, IStateTransaction state) => CommandOutcome.Rejected();
+
+        public void Follow(IAccompaniedCommand command)
+        {
+            if (!silos.MayHaveCatalog)
+                throw new InvalidOperationException("The test refuses it.");
+        }
     }
 }

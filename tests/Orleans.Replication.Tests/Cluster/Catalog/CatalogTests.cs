@@ -213,55 +213,21 @@ public sealed class CatalogTests
     [Trait("Takes", "long")]
     public async Task Before_the_cluster_has_a_catalog_the_stored_data_stops_a_silo_with_another_group()
     {
-        await using var silos = new CatalogSilos { Speaks = 2 };
+        await using var silos = new CatalogSilos { MayHaveCatalog = false };
         await silos.RestartAsync();
         await WriteAsync(silos.Services, 100);
         var removed = new Command(GrainStorageTable.TableName, GrainStorageTable.Key("removed", Account, "s"), GrainRecord.Encode([1]));
         await silos.Replica("a").ProposeAsync(removed, Cancelled);
-        (silos.Speaks, silos.Group) = (3, "a");
+        silos.MayHaveCatalog = true;
+        silos.Group = "a";
 
         Assert.Contains("is in 'default', but this silo looks for it in 'a', which has none", await silos.RefusalAsync(), StringComparison.Ordinal);
 
         silos.Group = "default";
         await silos.RestartAsync();
-        Assert.Empty((await silos.AskAsync(new())).Entries);
-        await RaiseAsync(silos);
         await Wait.UntilAsync("the catalog has the provider that was removed earlier", async () =>
             (await HealthAsync(silos.Services)).Description?.Contains("'storage/removed' in 'a'", StringComparison.Ordinal) == true);
     }
-
-    [Fact]
-    [Trait("Takes", "long")]
-    public async Task Of_two_silos_that_disagree_when_the_version_rises_only_the_one_with_the_data_goes_on_serving_it()
-    {
-        await using var silos = new CatalogSilos(3) { Speaks = 2 };
-        await Task.WhenAll(Enumerable.Range(0, 3).Select(silos.RestartAsync));
-        silos.Speaks = 3;
-        await silos.RestartAsync(0);
-        await silos.RestartAsync(1);
-        silos.Group = "a";
-        await silos.RestartAsync(2);
-        await WriteAsync(silos.Services, 100);
-
-        await RaiseAsync(silos);
-
-        var wrong = silos.Cluster.Services(2);
-        await Wait.UntilAsync("the third silo has a conflict", async () => (await HealthAsync(wrong)).Status == HealthStatus.Unhealthy);
-        await Assert.ThrowsAsync<RaftGrainStorageException>(() => ReadAsync(wrong));
-        Assert.Equal(100, await ReadAsync(silos.Cluster.Services(1)));
-    }
-
-    private static Task RaiseAsync(CatalogSilos silos) => Wait.UntilAsync("the version rises", async () =>
-    {
-        try
-        {
-            return await silos.Replica("default").RaiseClusterVersionAsync(Cancelled) == CatalogTable.SinceVersion;
-        }
-        catch (GroupUnavailableException)
-        {
-            return false;
-        }
-    });
 
     // Releases of one grain. They are private, so that other silos do not find them.
     [GrainType("cart`1")]

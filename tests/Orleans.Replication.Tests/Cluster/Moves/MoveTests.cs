@@ -53,7 +53,6 @@ public sealed class MoveTests
         await using var silos = new CatalogSilos();
         await silos.RestartAsync();
         var (group, name) = (silos.Replica("a"), "storage/unknown");
-        await Wait.UntilAsync("the group has gates", () => Task.FromResult(group.ClusterVersion >= CatalogTable.SinceVersion));
 
         // A move in the catalog keeps the gate closed. This one waits for its source.
         var entry = new CatalogEntry

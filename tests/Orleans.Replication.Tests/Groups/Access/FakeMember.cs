@@ -17,7 +17,7 @@ internal sealed class FakeMember : IAsyncDisposable
     /// <summary>How many requests it has taken.</summary>
     public int Taken => Volatile.Read(ref _taken);
 
-    /// <summary>Its answer to a request for a session; 0 for none, as before cluster version 3.</summary>
+    /// <summary>Its answer to a request for a session; 0 for none.</summary>
     public ulong Session { get; set; }
 
     /// <summary>Where it is.</summary>

@@ -16,26 +16,24 @@ public sealed class WatchLimitTests
 
     private static CancellationToken Cancelled => TestContext.Current.CancellationToken;
 
-    [Theory]
-    [InlineData(3, ShardSets.MaxCount, WatchLimits.Basic + ShardSets.MaxCount)]
-    [InlineData(2, 40, WatchLimits.Basic / 2)]
+    [Fact]
     [Trait("Takes", "medium")]
-    public async Task All_journals_follow_and_the_application_keeps_its_watches(int clusterVersion, int shards, int watches)
+    public async Task All_journals_follow_and_the_application_keeps_its_watches()
     {
-        var options = new RaftReplicationOptions { Shards = { ["set"] = new() { Count = shards } } };
-        await using var group = await TestGroup.StartAsync(1, new() { NewestVersion = clusterVersion });
+        const int Shards = ShardSets.MaxCount;
+        var options = new RaftReplicationOptions { Shards = { ["set"] = new() { Count = Shards } } };
+        await using var group = await TestGroup.StartAsync(1);
         var member = group.Members[0];
-        await Wait.UntilAsync("the group has its version", () => Task.FromResult(member.Group.ClusterVersion == clusterVersion));
         await using var door = await GroupDoor.OpenAsync(member, options: options);
         await using var access = GroupDoor.Connect(options, TimeSpan.FromMinutes(1), door.Address);
-        var clients = Enumerable.Range(0, shards).Select(_ => GroupDoor.Group(access)).ToList();
+        var clients = Enumerable.Range(0, Shards).Select(_ => GroupDoor.Group(access)).ToList();
         var journal = member.CreateJournal(Grain);
         var told = new ConcurrentDictionary<RemoteGroupClient, long>();
         foreach (var client in clients)
             _ = client.WatchJournal(journal.Key, version => told[client] = version);
-        await Wait.UntilAsync("all journals are followed", () => Task.FromResult(told.Count == shards));
+        await Wait.UntilAsync("all journals are followed", () => Task.FromResult(told.Count == Shards));
 
-        var waiting = Enumerable.Range(0, watches).Select(_ => WatchAsync()).ToList();
+        var waiting = Enumerable.Range(0, WatchLimits.Basic + Shards).Select(_ => WatchAsync()).ToList();
         await Assert.ThrowsAsync<ReplicationBusyException>(WatchAsync);
         var appended = (await journal.AppendAsync(default, Guid.NewGuid(), [new byte[] { 1 }], Cancelled))!.Value.Version;
         var written = await member.Transactions.GetState(new StateReference<int>(Grain, "state")).WriteAsync(1, null, Cancelled);

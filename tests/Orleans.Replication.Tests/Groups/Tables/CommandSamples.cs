@@ -97,7 +97,6 @@ internal static class CommandSamples
         foreach (var wish in Enum.GetValues<LeaseWish>())
             yield return LeaseTable.ToCommand(new(Silo, wish, 0, TimeSpan.FromSeconds(10), 0, wish == LeaseWish.Nothing ? [Silo] : []));
         yield return Change(key, new DirectoryCommand.Unregister(entry.Activation));
-        yield return Change(DirectoryStateTable.Directory(Provider), new DirectoryCommand.UnregisterSilos([Silo]));
         var many = new DirectoryCommand.UnregisterMany([EntryRemoval.Of(Grain, entry.Activation)]);
         yield return Change(DirectoryStateTable.Directory(Provider), many);
         yield return Change(DirectoryStateTable.Directory(Provider), new DirectoryCommand.UnregisterStep(Silo, default));

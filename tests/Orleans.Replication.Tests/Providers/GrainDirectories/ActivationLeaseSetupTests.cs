@@ -51,32 +51,6 @@ public sealed class ActivationLeaseSetupTests
 
     [Fact]
     [Trait("Takes", "long")]
-    public async Task Before_version_3_no_lease_is_stored_and_after_the_rise_it_covers_the_earlier_activations()
-    {
-        var speaks = 2;
-        await using var cluster = await SiloCluster.CreateAsync(
-            1, silo => WithAccess(silo.AddRaftReplication(options => options.NewestVersion = speaks)));
-        await cluster.StopAsync(0);
-        speaks = 3;
-        await cluster.StartAsync(0);
-        await using var remote = await StartWithoutReplicaAsync(cluster);
-        var group = cluster.Services(0).GetRequiredService<IReplicationHost>().GetGroup(ReplicationGroups.Default);
-        await LeaseLink.ActivateAsync(cluster.Services(0));
-        var (grain, token) = await LeaseLink.ActivateAsync(remote.Services);
-        Assert.Equal((2, 0), (group.ClusterVersion, CountLeases(group)));
-
-        await group.RaiseClusterVersionAsync(membersOnly: true, Cancelled);
-        await Wait.UntilAsync("both silos have a lease", () => Task.FromResult(CountLeases(group) == 2));
-        LeaseLink.Of(remote.Services).IsCut = true;
-
-        await Wait.UntilAsync("the entry counts as absent", async () => await DirectoryOf(cluster).Lookup(grain.GetGrainId()) is null);
-        Assert.False(LeaseLink.Of(remote.Services).Lease.IsValid);
-        LeaseLink.Of(remote.Services).IsCut = false;
-        await Wait.UntilAsync("the old activation ends", () => Task.FromResult(GrainTrace.Of(grain).Count("end", token) == 1));
-    }
-
-    [Fact]
-    [Trait("Takes", "long")]
     public async Task The_entries_of_a_dead_silo_that_still_runs_are_removed_only_after_its_grains_have_stopped()
     {
         await using var cluster = await SiloCluster.CreateAsync(1, WithAccess);

@@ -24,7 +24,7 @@ public sealed class DirectoryStateTableTests
             grain,
             new DirectoryCommand.Register(new(silo, activation, 0), replaces ? new(previous, exactly ? activation : default, 0) : null))),
         Gen.Select(Grain, Activation).Select((grain, activation) => ToCommand(grain, new DirectoryCommand.Unregister(activation))),
-        Silo.Select(silo => ToCommand(DirectoryStateTable.Directory(Name), new DirectoryCommand.UnregisterSilos([silo]))));
+        Silo.Select(silo => ToCommand(DirectoryStateTable.Directory(Name), new DirectoryCommand.UnregisterStep(silo, default))));
 
     [Fact]
     public void The_longest_silo_name_fits_into_the_longest_key()
@@ -72,12 +72,19 @@ public sealed class DirectoryStateTableTests
         });
 
     [Fact]
-    public void A_step_removes_what_the_command_for_a_whole_silo_does() =>
+    public void A_step_removes_the_entries_of_its_silo_and_no_others() =>
         Gen.Select(Change.Array[0, 30], Silo).Sample((changes, silo) =>
         {
-            var whole = ToCommand(DirectoryStateTable.Directory(Name), new DirectoryCommand.UnregisterSilos([silo]));
+            var single = After(changes);
+            foreach (var key in (string[])["g1", "g2", "g3"])
+            {
+                var entry = DirectoryStateTable.Entry(Name, GrainId.Create("t", key));
+                if (single.TryGet(entry, out var record) && DirectoryEntry.Decode(record.Value) is var found && found.Silo.Equals(silo))
+                    single.Run(ToCommand(entry, new DirectoryCommand.Unregister(found.Activation)));
+            }
+
             var step = ToCommand(DirectoryStateTable.Directory(Name), new DirectoryCommand.UnregisterStep(silo, default));
-            Assert.Equal(After([.. changes, whole]).Dump(), After([.. changes, step]).Dump());
+            Assert.Equal(single.Dump(), After([.. changes, step]).Dump());
         });
 
     private static TableModel After(Command[] changes)

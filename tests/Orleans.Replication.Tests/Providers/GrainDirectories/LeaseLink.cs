@@ -44,8 +44,6 @@ internal sealed class LeaseLink(LeaseClient inner, IServiceProvider services) : 
         return result;
     }
 
-    public ValueTask<bool> IsOfferedAsync(CancellationToken cancellationToken) => inner.IsOfferedAsync(cancellationToken);
-
     public ValueTask<LeaseAnswer> AskAsync(LeaseRequest request, CancellationToken cancellationToken)
     {
         if (!IsCut)

@@ -85,20 +85,6 @@ public sealed class LeaseTableTests
         Assert.False(other.HasEnded(Holder, 0));
     }
 
-    [Fact]
-    public void Activations_from_before_the_rise_stop_if_the_first_request_has_no_answer()
-    {
-        var holder = new LeaseHolder(Holder, Length);
-        holder.OnNotOffered();
-        Assert.Equal(TimeSpan.MaxValue, holder.ValidUntil);
-
-        holder.Ask(TimeSpan.Zero, []);
-        holder.OnNotOffered();
-        holder.Ask(Length / 2, []);
-
-        Assert.InRange(holder.ValidUntil, Length / 2, Length);
-    }
-
     private static SiloAddress Silo(int generation) => SiloAddress.New(IPAddress.Loopback, 11111, generation);
 
     private LeaseAnswer Run(LeaseRequest request) => LeaseTable.ToAnswer(_table.Run(LeaseTable.ToCommand(request)).Payload);

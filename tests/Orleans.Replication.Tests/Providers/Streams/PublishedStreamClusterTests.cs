@@ -145,15 +145,6 @@ public sealed class PublishedStreamClusterTests
         static void OnlyEvents(RaftStreamOptions options) => (options.StateChanges, options.Queues) = (false, 8);
     }
 
-    [Fact]
-    public async Task Publishing_names_the_cluster_version_that_it_needs()
-    {
-        await using var cluster = await SiloCluster.CreateAsync(1, silo => WithStreams(silo, _ => { })
-            .AddRaftReplication(options => options.NewestVersion = 2));
-        var error = await Assert.ThrowsAsync<ReplicationUnavailableException>(() => PublishAsync(ProviderOf(cluster.Services(0)), ["a"], 0));
-        Assert.Contains("can publish from cluster version 3 on", error.Message, StringComparison.Ordinal);
-    }
-
     private static ISiloBuilder WithStreams(ISiloBuilder silo, Action<RaftStreamOptions> configure) => silo
         .AddRaftGrainStorage("PubSubStore")
         .AddRaftStreams(Provider, options =>

@@ -30,8 +30,8 @@ internal sealed class ReceiptSweeper(DataRoutes routes, IServiceProvider service
 
         async Task SweepAsync(JobRun run)
         {
-            if (await new ReminderReceipts(services).SweepAsync(run.Ended).ConfigureAwait(false))
-                sweptWithMark.Value = hasMark;
+            await new ReminderReceipts(services).SweepAsync(run.Ended).ConfigureAwait(false);
+            sweptWithMark.Value = hasMark;
         }
     }
 

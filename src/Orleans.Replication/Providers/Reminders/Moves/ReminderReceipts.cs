@@ -20,9 +20,6 @@ internal sealed class ReminderReceipts(IServiceProvider services)
     /// </summary>
     public static readonly TimeSpan NeverCopied = TimeSpan.MinValue;
 
-    /// <summary>Silos of release 0.2.0, which can run before this cluster version, hold no rows back.</summary>
-    private const int SinceVersion = 4;
-
     private readonly GrainRecords _records = new(services, ReminderMoves.RouteOf(services), ReminderStateTable.TableName);
 
     /// <summary>Returns the service id under which the receipts are stored.</summary>
@@ -33,12 +30,9 @@ internal sealed class ReminderReceipts(IServiceProvider services)
     /// Deletes the receipts of reminders that were never copied. If an operator has forgotten the move, deletes all.
     /// Only for a silo with a replica.
     /// </summary>
-    /// <returns>False if the cluster version is too low.</returns>
     /// <exception cref="ReplicationException">A group has not answered. Some receipts may be left.</exception>
-    public async Task<bool> SweepAsync(CancellationToken cancellationToken)
+    public async Task SweepAsync(CancellationToken cancellationToken)
     {
-        if (services.GetRequiredService<IReplicationHost>().GetGroup(ReplicationGroups.Default).ClusterVersion < SinceVersion)
-            return false;
         var (routes, move) = (_records.Route.Routes, DataNames.Of(DataNames.MoveIn, DataNames.Reminders));
         var scan = new RecordScan(
             ReminderStateTable.TableName, [RecordRange.Prefix(ReminderStateTable.Service(ServiceOf(services)))]);
@@ -59,7 +53,5 @@ internal sealed class ReminderReceipts(IServiceProvider services)
                 await _records.LoadAsync(deletions, LoadFlags.SkipConflicts, cancellationToken).ConfigureAwait(false);
             }
         }
-
-        return true;
     }
 }

@@ -81,7 +81,7 @@ internal sealed partial class ExpiryKeeper(
     {
         var (group, cancellationToken) = (run.Group, run.Ended);
         var (source, decides) = (rule.State.Source, group.Name == ReplicationGroups.Default);
-        var obstacle = silos.FindObstacle(group, rule);
+        var obstacle = silos.FindObstacle(rule);
         var clock = await ExpiryTable.FindAsync(run.Client, source, cancellationToken).ConfigureAwait(false);
         var began = time.GetTimestamp();
         var decided = decides ? clock
@@ -111,7 +111,7 @@ internal sealed partial class ExpiryKeeper(
 
         // A silo whose manifest is missing may declare the former period.
         var declared = silos.LongestOf(rule);
-        next = declared >= next.Period || silos.FindObstacle(group, rule) is null ? next.Follow(declared) : next;
+        next = declared >= next.Period || silos.FindObstacle(rule) is null ? next.Follow(declared) : next;
         if (next.Shorter > TimeSpan.Zero && next.Shorter != clock.Shorter)
             LogShortened(source, next.Shorter, next.Period);
         return next;
@@ -120,7 +120,7 @@ internal sealed partial class ExpiryKeeper(
         {
             if (time.GetElapsedTime(began) > period + JobRun.Patience)
                 run.Report($"It does not keep up in group '{group.Name}': one sweep has run for longer than the period.");
-            return silos.FindObstacle(group, rule) is null && silos.LongestOf(rule) <= period;
+            return silos.FindObstacle(rule) is null && silos.LongestOf(rule) <= period;
         }
     }
 

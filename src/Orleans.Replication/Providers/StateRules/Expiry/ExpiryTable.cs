@@ -11,11 +11,9 @@ namespace Orleans.Replication.Providers.StateRules.Expiry;
 /// The <see cref="ExpiryClock"/> of each rule, by the <see cref="StateSource.Key"/>. A command is the new record, or only
 /// the format for a deletion. Each expects the version of the record that it replaces.
 /// </summary>
-internal sealed class ExpiryTable() : ProviderTable<bool>(TableName), IVersionedTable, IPipelinedTable, IExpiringStates
+internal sealed class ExpiryTable() : ProviderTable<bool>(TableName), IPipelinedTable, IExpiringStates
 {
     public const string TableName = "expiry";
-
-    public int Layout => SiloRules.SinceVersion;
 
     public static Command Replace(StateSource source, ExpiryClock next) =>
         new(TableName, source.Key, next.Encode(), next.Version);

@@ -105,7 +105,7 @@ internal sealed partial class IndexKeeper(
             switch (IndexHeader.Find(group, name))
             {
                 case null when declared is not null:
-                    var obstacle = silos.FindObstacle(group, declared) ?? places.FindObstacle(declared.State.Source);
+                    var obstacle = silos.FindObstacle(declared) ?? places.FindObstacle(declared.State.Source);
                     run.Report(obstacle);
                     var created = new IndexHeader(name, declared.State.Source, declared.Index.Codec.Name, IndexPhase.Building);
                     if (obstacle is not null)

@@ -16,9 +16,8 @@ internal sealed record IndexPart(IndexHeader? Header, List<byte[]> Positions, st
     public long OldestVersion { get; private init; }
 
     public static string NotCreated(string group) =>
-        $"Group '{group}' does not have it yet. It is created once all silos with replicas declare it, the cluster "
-        + $"version is {SiloRules.SinceVersion}, and no migration copies its states. 'orleans-replication "
-        + "indexes' shows what it waits for.";
+        $"Group '{group}' does not have it yet. It is created once all silos with replicas declare it, and no migration "
+        + "copies its states. 'orleans-replication indexes' shows what it waits for.";
 
     /// <summary>Reads one snapshot of a group. It refuses the read if it would refuse one of the states.</summary>
     /// <param name="entries">Null to read no entries.</param>

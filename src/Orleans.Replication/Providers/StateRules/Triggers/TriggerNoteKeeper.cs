@@ -17,9 +17,7 @@ internal sealed class TriggerNoteKeeper(TriggerNoting noting, ITriggerIndexes in
     public bool IsNeeded => noting.Declared.Count > 0;
 
     public IEnumerable<LeaderJob> FindDue(LedGroup led) =>
-        led.Group is { Name: ReplicationGroups.Default, ClusterVersion: >= ContractTable.SinceVersion }
-            ? [new("The note of the triggers", RunAsync)]
-            : [];
+        led.Group.Name == ReplicationGroups.Default ? [new("The note of the triggers", RunAsync)] : [];
 
     /// <remarks>The table is read first. So a note that a silo writes meanwhile fails the command, and is not removed.</remarks>
     private async Task RunAsync(JobRun run)

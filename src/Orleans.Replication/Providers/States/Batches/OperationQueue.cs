@@ -176,7 +176,7 @@ internal sealed class OperationQueue(IGroupClient group, BatchRoom room)
     private async Task SendAsync(List<QueuedChange> changes)
     {
         _isAnswered = false;
-        var isBatch = changes[0].FitsIntoBatch && group.TakesBatches;
+        var isBatch = changes[0].FitsIntoBatch;
         var results = isBatch ? await _sender.TrySendBatchAsync(changes).ConfigureAwait(false) : null;
         if (results is not [_, ..])
         {

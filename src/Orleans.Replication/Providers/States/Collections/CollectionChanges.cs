@@ -16,9 +16,6 @@ internal sealed class CollectionChanges(OperationRunner runner)
 
     private readonly DictionaryOperations _operations = new(runner);
 
-    /// <summary>The last version before the latest restore or recovery of the group; -1 without one.</summary>
-    public long LostAfter { get; set; } = -1;
-
     /// <summary>Returns what a condition of a transaction compares: the version of an item, or the first offset of a log.</summary>
     /// <param name="key">The key of a header. For a dictionary, the key of the item follows.</param>
     public static long VersionOf(ReadOnlySpan<byte> key, IStateReader records, DateTimeOffset now)
@@ -71,14 +68,14 @@ internal sealed class CollectionChanges(OperationRunner runner)
 
     /// <summary>Runs a change. The caller must discard the changed records if it is rejected.</summary>
     public CommandOutcome Run(
-        ReadOnlySpan<byte> header, ReadOnlyMemory<byte> change, in OperationContext context, IStateTransaction records, int clusterVersion = 0)
+        ReadOnlySpan<byte> header, ReadOnlyMemory<byte> change, in OperationContext context, IStateTransaction records)
     {
         try
         {
             var reader = FieldReader.Body(change);
             return !CollectionKeys.IsHeader(header) ? throw Malformed()
                 : header[^1] == CollectionKeys.LogHeader
-                    ? ChangeLog(new(records, header.ToArray(), context.Timestamp), ref reader, context, clusterVersion)
+                    ? ChangeLog(new(records, header.ToArray(), context.Timestamp), ref reader, context)
                 : ChangeDictionary(header.ToArray(), ref reader, context, records);
         }
         catch (Exception error) when (error is not (IOException or RaftException))
@@ -87,7 +84,7 @@ internal sealed class CollectionChanges(OperationRunner runner)
         }
     }
 
-    private CommandOutcome ChangeLog(StoredLog log, ref FieldReader change, in OperationContext context, int clusterVersion)
+    private CommandOutcome ChangeLog(StoredLog log, ref FieldReader change, in OperationContext context)
     {
         var (kind, answer) = ((CollectionRequest)change.Byte(), new FieldWriter());
         switch (kind)
@@ -98,9 +95,7 @@ internal sealed class CollectionChanges(OperationRunner runner)
                 var values = new ReadOnlyMemory<byte>[change.Count()];
                 for (var i = 0; i < values.Length; i++)
                     values[i] = change.Bytes();
-                if (clusterVersion < StoredLog.GapsSince)
-                    log.SkipUsedOffsets(context.Index, LostAfter);
-                answer.Int64(log.Append(values, clusterVersion >= StoredLog.GapsSince ? context.Index : null));
+                answer.Int64(log.Append(values, context.Index));
                 break;
             case CollectionRequest.Take:
                 answer.Int64(log.Take(change.Int64(), change.Int64(), change.Int64(), change.Int64()));

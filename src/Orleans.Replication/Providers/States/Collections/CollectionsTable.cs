@@ -17,14 +17,12 @@ namespace Orleans.Replication.Providers.States.Collections;
 /// <param name="operations">Reads the operations of the application.</param>
 /// <param name="feed">Receives the key of each changed header, when the change can be read.</param>
 internal sealed class CollectionsTable(OperationRunner operations, JournalFeed feed)
-    : ProviderTable<StateCommand>(ICollectionsTable.TableName), ICollectionsTable, IVersionedTable, IWatchedTable, IRemoteTable,
+    : ProviderTable<StateCommand>(ICollectionsTable.TableName), ICollectionsTable, IWatchedTable, IRemoteTable,
     IPipelinedTable, ISpaceUser
 {
     private readonly CollectionChanges _changes = new(operations);
     private readonly StateHistory _history = new();
     private readonly HashSet<byte[]> _unreported = new(ByteKeyComparer.Instance);
-
-    public int Layout => 3;
 
     /// <summary>The collections that have space to free, now or later.</summary>
     public DueCollections Due { get; } = new();
@@ -64,8 +62,7 @@ internal sealed class CollectionsTable(OperationRunner operations, JournalFeed f
         Due.Reset();
     }
 
-    public void Skip(VersionGaps gaps) =>
-        (_history.Gaps, _changes.LostAfter) = (gaps, gaps.Gaps is [.., var last] ? last.After : -1);
+    public void Skip(VersionGaps gaps) => _history.Gaps = gaps;
 
     /// <remarks>Rewinds replace one small item. A delivery waits for it, and only deliveries free the space of events.</remarks>
     public override bool RunsOnFullDisk(ReadOnlySpan<byte> key, ReadOnlyMemory<byte> payload) =>
@@ -90,7 +87,7 @@ internal sealed class CollectionsTable(OperationRunner operations, JournalFeed f
 
     protected override CommandOutcome Apply(in StateCommand command, in CommandContext context, IStateTransaction state)
     {
-        var outcome = _changes.Run(context.Key, command.Body, operations.PlaceOf(context.Key, context), state, context.ClusterVersion);
+        var outcome = _changes.Run(context.Key, command.Body, operations.PlaceOf(context.Key, context), state);
         return outcome.Note.IsEmpty ? outcome with { Note = command.Origin.ToArray() } : outcome;
     }
 

@@ -26,9 +26,6 @@ internal sealed class StoredLog
     /// <summary>The size of the header of a log that was not imported.</summary>
     public const int HeaderBytes = 3 + (11 * sizeof(long));
 
-    /// <summary>The cluster version from which a log of events has gaps.</summary>
-    public const int GapsSince = 4;
-
     private const byte ImportedMark = 1;
     private const byte GapsMark = 2;
 
@@ -133,35 +130,19 @@ internal sealed class StoredLog
         ? cursor.Stamp == 0 && !isRestored && !_isImported
         : cursor.Stamp == 0 || cursor.Offset <= _head || Get(cursor.Offset - 1).Time == cursor.Stamp;
 
-    /// <summary>
-    /// Keeps the tokens of events rising before <see cref="GapsSince"/>, when only an empty log can skip offsets.
-    /// </summary>
-    /// <param name="version">The version of the command that appends.</param>
-    /// <param name="lostAfter">The last version before the latest restore or recovery; -1 without one.</param>
-    /// <exception cref="InvalidOperationException">A lost event may have had the next offset.</exception>
-    public void SkipUsedOffsets(long version, long lostAfter)
-    {
-        if (_rules.Overflow != LogOverflow.DropConsumed)
-            return;
-        if (_swept == _tail)
-            _swept = _head = _tail = Math.Max(_tail, QueueKeys.FirstEventOffset + version);
-        else if (lostAfter >= 0 && _records.TryGet(KeyOf(_tail - 1), out var last) && last.Version <= lostAfter)
-            throw new InvalidOperationException(QueueKeys.TokensWouldRepeat);
-    }
-
-    /// <param name="version">The version of the command; null before <see cref="GapsSince"/>.</param>
+    /// <param name="version">The version of the command.</param>
     /// <returns>The offset of the first value.</returns>
     /// <exception cref="CollectionFullException">The values do not fit now.</exception>
     /// <exception cref="ArgumentException">The values can never fit.</exception>
-    public long Append(IReadOnlyList<ReadOnlyMemory<byte>> values, long? version = null)
+    public long Append(IReadOnlyList<ReadOnlyMemory<byte>> values, long version)
     {
         if (values.Count == 0)
             return _tail;
         MakeRoom(values.Count, values.Sum(value => (long)value.Length));
         if (_head == _tail)
             _headTime = _now;
-        if (version is { } number && _rules.Overflow == LogOverflow.DropConsumed)
-            (_tail, HasGaps) = (Math.Max(_tail, QueueKeys.FirstEventOffset + number), true);
+        if (_rules.Overflow == LogOverflow.DropConsumed)
+            (_tail, HasGaps) = (Math.Max(_tail, QueueKeys.FirstEventOffset + version), true);
         var first = _tail;
         foreach (var value in values)
         {

@@ -92,8 +92,7 @@ internal sealed partial class LeasedState(StateId id, IGroupClient group, Leased
             var hasRoom = all.TryReserve(read.Record.Pieces.Length - Bytes);
             if (hasRoom && lease?.ReusableFor is { Ticks: > 0 } length && !_isRemoved)
                 _copy = CopyOf(read.Record, began, length);
-            if (read.OffersLeases)
-                LookAfter(lease, hasRoom ? all.DeclaredFor(id) : TimeSpan.Zero, began);
+            LookAfter(lease, hasRoom ? all.DeclaredFor(id) : TimeSpan.Zero, began);
             return read.Record;
         }
         catch (Exception error) when (RaftErrors.OfRead(error, id.Group) is { } translated)

@@ -17,17 +17,14 @@ internal interface IStreamSilo : IGrainService
     Task<bool> RefusesWrites();
 
     /// <inheritdoc cref="Outages.IsBusy"/>
-    /// <remarks>Only for silos that announce <see cref="StreamSilos.ReportsLoad"/>.</remarks>
     [Alias("IsBusy")]
     Task<bool> IsBusy();
 
     /// <inheritdoc cref="StateRewinds.OfferAsync"/>
-    /// <remarks>Only for silos that announce <see cref="StreamSilos.TakesRewinds"/>.</remarks>
     [Alias("OfferRewind")]
     Task<bool> OfferRewind(QualifiedStreamId stream, GuidId subscription, object start);
 
     /// <inheritdoc cref="OutdatedSubscribers.IsAtWork"/>
-    /// <remarks>Only for silos that announce <see cref="StreamSilos.ReportsWork"/>.</remarks>
     [Alias("IsAtWork")]
     Task<bool> IsAtWork(GrainId grain);
 

@@ -90,8 +90,7 @@ internal sealed partial class StateRewinds(
     {
         var here = OfferAsync(rewind);
         var others = await silos.AskOthersAsync(
-            silo => silo.OfferRewind(rewind.Stream, rewind.Subscription, rewind.Start), 2 * OfferTime, StreamSilos.TakesRewinds)
-            .ConfigureAwait(false);
+            silo => silo.OfferRewind(rewind.Stream, rewind.Subscription, rewind.Start), 2 * OfferTime).ConfigureAwait(false);
         return await here.ConfigureAwait(false) || others.Any(other => other.Answer);
     }
 

@@ -11,29 +11,29 @@ internal sealed class StreamSilos(
     : GrainServiceClient<IStreamSilo>(services)
 {
     public static readonly Announcement Answers = new("replication-stream-silo");
-    public static readonly Announcement ReportsLoad = new("replication-stream-load");
-    public static readonly Announcement TakesRewinds = new("replication-stream-rewinds");
-    public static readonly Announcement ReportsWork = new("replication-stream-work");
+
+    /// <summary>Silos of release 0.8.0 make some calls only to a silo that announces these too.</summary>
+    public static readonly Announcement[] SingleCalls =
+        [new("replication-stream-load"), new("replication-stream-rewinds"), new("replication-stream-work")];
 
     /// <summary>True if the cluster has another silo, running or not.</summary>
     public bool HasHadOthers =>
         silos.GetApproximateSiloStatuses().Keys.Any(silo => !silo.Endpoint.Equals(silos.SiloAddress.Endpoint));
 
-    /// <summary>False while an active silo runs a release without <see cref="IStreamSilo.IsBusy"/>.</summary>
+    /// <summary>False while an active silo lacks the <see cref="IStreamSilo"/>.</summary>
     public bool AllReportLoad =>
-        silos.GetApproximateSiloStatuses(onlyActive: true).Keys.All(silo => ReportsLoad.MayBeMadeBy(silo, manifests));
+        silos.GetApproximateSiloStatuses(onlyActive: true).Keys.All(CanAnswer);
 
     public IStreamSilo Of(SiloAddress silo) => GetGrainService(silo);
 
     public bool IsActive(SiloAddress silo) => silos.GetApproximateSiloStatus(silo) == SiloStatus.Active;
 
-    /// <summary>Asks all at once, and never fails. Leaves out silos of earlier releases.</summary>
-    /// <param name="needed">What a silo must announce for this call; null for <see cref="Answers"/>.</param>
+    /// <summary>Asks all at once, and never fails. Leaves out silos without Raft streams.</summary>
     public Task<(SiloAddress Silo, bool HasAnswered, T? Answer)[]> AskOthersAsync<T>(
-        Func<IStreamSilo, Task<T>> ask, TimeSpan patience, Announcement? needed = null)
+        Func<IStreamSilo, Task<T>> ask, TimeSpan patience)
     {
         var asked = silos.GetApproximateSiloStatuses(onlyActive: true).Keys
-            .Where(silo => !silo.Equals(silos.SiloAddress) && (needed ?? Answers).MayBeMadeBy(silo, manifests));
+            .Where(silo => !silo.Equals(silos.SiloAddress) && CanAnswer(silo));
         return SiloAnswers.CollectAsync(asked, silo => ask(Of(silo)), patience, time);
     }
 
@@ -44,13 +44,13 @@ internal sealed class StreamSilos(
     {
         var asked = silos.GetApproximateSiloStatuses()
             .Where(one => one.Value is SiloStatus.Active or SiloStatus.ShuttingDown or SiloStatus.Stopping)
-            .Where(one => !one.Key.Equals(silos.SiloAddress) && ReportsWork.MayBeMadeBy(one.Key, manifests))
+            .Where(one => !one.Key.Equals(silos.SiloAddress) && CanAnswer(one.Key))
             .Select(one => one.Key);
         var answers = await SiloAnswers.CollectAsync(asked, silo => Of(silo).IsAtWork(grain), Timeout.InfiniteTimeSpan, time)
             .ConfigureAwait(false);
         return answers.Any(one => !one.HasAnswered || one.Answer);
     }
 
-    /// <summary>False for a silo that is known to run an earlier release.</summary>
+    /// <summary>False for a silo that is known to have no Raft streams.</summary>
     public bool CanAnswer(SiloAddress silo) => Answers.MayBeMadeBy(silo, manifests);
 }

@@ -9,23 +9,17 @@ using Orleans.Runtime;
 namespace Orleans.Replication.Providers.Streams.Publishing;
 
 /// <summary>Stores the events that are published through this silo, for one provider. Thread-safe.</summary>
-/// <param name="host">Null on a silo without a replica.</param>
-internal sealed class EventPublisher(
-    EventLogs logs, SubscriberClasses classes, IOptions<RaftReplicationOptions> replication, IReplicationHost? host)
+internal sealed class EventPublisher(EventLogs logs, SubscriberClasses classes)
 {
-    private const int SinceClusterVersion = 3;
-
     private readonly ConcurrentDictionary<int, EventWriter> _writers = [];
     private volatile int _count;
-    private volatile Task? _raising;
 
     /// <summary>True if so many events wait for one log that further ones are refused soon.</summary>
     public bool IsBusy => _writers.Values.Any(writer => writer.IsBusy);
 
     public static void AddTo(IServiceCollection services, string name) => services
         .AddKeyedSingleton(name, (all, _) => new EventPublisher(
-            all.GetRequiredKeyedService<EventLogs>(name), all.GetRequiredKeyedService<SubscriberClasses>(name),
-            all.GetRequiredService<IOptions<RaftReplicationOptions>>(), all.GetService<IReplicationHost>()))
+            all.GetRequiredKeyedService<EventLogs>(name), all.GetRequiredKeyedService<SubscriberClasses>(name)))
         .AddSingleton(all => all.GetRequiredKeyedService<EventPublisher>(name));
 
     /// <summary>Appends an encoded <see cref="EventBatch"/>, and waits until a majority has it.</summary>
@@ -45,29 +39,7 @@ internal sealed class EventPublisher(
             _count = await CreateAsync().ConfigureAwait(false);
         var writer = _writers.GetOrAdd(
             EventLogs.NumberOf(stream, _count), static (number, logs) => new(logs.Open(number), logs.Rules), logs);
-        try
-        {
-            await writer.AppendAsync(stream, item).ConfigureAwait(false);
-        }
-        catch (ReplicationUnavailableException error) when (error.Message == QueueKeys.TokensWouldRepeat)
-        {
-            if (!await TryRaiseVersionAsync().ConfigureAwait(false))
-                throw;
-            await writer.AppendAsync(stream, item).ConfigureAwait(false);
-        }
-    }
-
-    /// <summary>Ends the hold time of a restored cluster, unless it is infinite, or a silo is older or down.</summary>
-    private async Task<bool> TryRaiseVersionAsync()
-    {
-        if (host is null || replication.Value.UpgradeHoldTime == Timeout.InfiniteTimeSpan)
-            return false;
-
-        // Publishers share one attempt. Two at once do no harm.
-        var raising = _raising is { IsCompleted: false } running ? running
-            : _raising = host.GetGroup(ReplicationGroups.Default).RaiseClusterVersionAsync();
-        await raising.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        return raising.IsCompletedSuccessfully;
+        await writer.AppendAsync(stream, item).ConfigureAwait(false);
     }
 
     /// <summary>Returns the number of logs. The first event of a provider stores it.</summary>
@@ -75,19 +47,7 @@ internal sealed class EventPublisher(
     {
         if (await logs.CountAsync(ReadConsistency.Stale, CancellationToken.None).ConfigureAwait(false) is > 0 and var known)
             return known;
-        try
-        {
-            await EventLogs.FixCountAsync(logs.Layout, logs.Options.Queues, CancellationToken.None).ConfigureAwait(false);
-        }
-        catch (ReplicationException error) when (error is not ReplicationUnavailableException
-            && host?.GetGroup(ReplicationGroups.Default).ClusterVersion < SinceClusterVersion)
-        {
-            throw new ReplicationUnavailableException(
-                $"Stream provider '{logs.Provider}' can publish from cluster version {SinceClusterVersion} "
-                + "on. Nothing was published. "
-                + "Upgrade all silos. 'orleans-replication status' shows what the rise of the version waits for.", error);
-        }
-
+        await EventLogs.FixCountAsync(logs.Layout, logs.Options.Queues, CancellationToken.None).ConfigureAwait(false);
         return await logs.CountAsync(ReadConsistency.Linearizable, CancellationToken.None).ConfigureAwait(
             false) is > 0 and var count
             ? count

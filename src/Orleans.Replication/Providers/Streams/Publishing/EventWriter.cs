@@ -117,10 +117,6 @@ internal sealed class EventWriter(OffsetLog log, LogRules rules)
             Expect(batch);
             batch.ForEach(waiting => waiting.SetResult());
         }
-        catch (OperationRejectedException error) when (error.Message.Contains(QueueKeys.TokensWouldRepeat, StringComparison.Ordinal))
-        {
-            batch.ForEach(waiting => waiting.SetException(new ReplicationUnavailableException(QueueKeys.TokensWouldRepeat)));
-        }
         catch (Exception error) when (batch.Count > 1 && error is ArgumentException or OperationRejectedException)
         {
             // Nothing was written. The events may be too large only together.
