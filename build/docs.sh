@@ -29,9 +29,7 @@ for comments in "$project"/bin/Release/net10.0/Orleans.Replication*.xml; do
   [ ! -d "src/$name" ] || cp "$comments" "${comments%.xml}.dll" "$input/assemblies"
 done
 
-# The pages at the top only forward the links of earlier releases.
-rm "$input"/*.md
-cp docs/README.md "$input/index.md"
+mv "$input/README.md" "$input/index.md"
 
 # The site has no source code, so links that leave docs/ go to the repository.
 repository="$(sed -nE 's,.*<RepositoryUrl>(.*)<.*,\1,p' build/Package.props)"

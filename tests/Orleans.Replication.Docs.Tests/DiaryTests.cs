@@ -5,10 +5,10 @@ namespace Orleans.Replication.Docs.Tests;
 /// <summary>The guides describe today's product. What depends on the version that a reader runs is on one page.</summary>
 public sealed partial class DiaryTests
 {
-    /// <summary>These are about old versions, quote messages, name what was measured, or are for contributors.</summary>
+    /// <summary>These are about old data, name what was measured, or are for contributors.</summary>
     private static readonly string[] MayNameReleases =
     [
-        "docs/operate/old-versions.md", "docs/operate/upgrade-from-0-1.md", "docs/repair/alarms.md",
+        "docs/operate/upgrades.md", "docs/operate/upgrade-from-0-1.md",
         "docs/reference/performance.md", "docs/reference/formats.md", "docs/internals/",
     ];
 
@@ -23,7 +23,7 @@ public sealed partial class DiaryTests
             where Release().IsMatch(line.Item)
             select $"{page.Path}:{line.Index + 1}: {line.Item}";
 
-        Assert.True(!found.Any(), $"Move these to docs/operate/old-versions.md:\n{string.Join('\n', found)}");
+        Assert.True(!found.Any(), $"Move these to CHANGELOG.md or docs/operate/upgrades.md:\n{string.Join('\n', found)}");
     }
 
     [Theory]

@@ -28,15 +28,6 @@ public sealed partial class LinkTests
         Assert.True(!relative.Any(), $"Write {Repository}… instead of relative links:\n{string.Join('\n', relative)}");
     }
 
-    /// <summary>
-    /// The messages and alert rules of a release keep their links. Leave a page that forwards when you rename one of
-    /// these.
-    /// </summary>
-    [Fact]
-    public void The_links_of_released_packages_lead_somewhere() => Assert.Empty(
-        Page.Read("tests/Orleans.Replication.Docs.Tests/released-links.txt").Lines
-            .Select(link => Check(Page.Read("docs/README.md"), "", link)).OfType<string>());
-
     [Fact]
     public void The_menu_has_every_page()
     {
@@ -44,10 +35,10 @@ public sealed partial class LinkTests
             .Select(line => $"docs/{Link().Match(line).Groups["target"].Value}");
         var pages = Page.All.Select(page => page.Path).Where(path => path.Split('/') is ["docs", _, _]);
 
-        // Few readers need this page, so they reach it through Old versions.
+        // Few readers need this page, so they reach it through Upgrades.
         Assert.Empty(pages.Except(menu).Except(["docs/operate/upgrade-from-0-1.md"]));
-        var oldVersions = string.Join('\n', Page.Read("docs/operate/old-versions.md").Lines);
-        Assert.Contains("](upgrade-from-0-1.md)", oldVersions, StringComparison.Ordinal);
+        var upgrades = string.Join('\n', Page.Read("docs/operate/upgrades.md").Lines);
+        Assert.Contains("](upgrade-from-0-1.md)", upgrades, StringComparison.Ordinal);
     }
 
     private static string? Check(Page page, string text, string target)
