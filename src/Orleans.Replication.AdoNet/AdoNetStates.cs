@@ -2,7 +2,7 @@ using System.Data.Common;
 using System.Globalization;
 using System.Runtime.CompilerServices;
 using Orleans.Configuration;
-using Orleans.Replication.Providers.Storage.Moves;
+using Orleans.Replication.Providers.Storage.Migrations;
 using Orleans.Runtime;
 using Orleans.Storage;
 

@@ -1,6 +1,6 @@
 using System.Buffers.Binary;
 using System.Text;
-using Orleans.Replication.Providers.Storage.Moves;
+using Orleans.Replication.Providers.Storage.Migrations;
 using Orleans.Runtime;
 using Orleans.Storage;
 

@@ -1,6 +1,6 @@
 using System.Net;
 using Azure;
-using Orleans.Replication.Cluster.BackupSchedule;
+using Orleans.Replication.Cluster.Backups.Schedule;
 
 namespace Orleans.Replication.AzureStorage;
 

@@ -1,7 +1,7 @@
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Cluster.Administration;
-using Orleans.Replication.Cluster.BackupSchedule;
+using Orleans.Replication.Cluster.Backups.Schedule;
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Groups.Catalog;

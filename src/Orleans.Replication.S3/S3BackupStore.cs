@@ -3,7 +3,7 @@ using System.Security.Cryptography;
 using Amazon.S3;
 using Amazon.S3.Model;
 using Orleans.Configuration;
-using Orleans.Replication.Cluster.BackupSchedule;
+using Orleans.Replication.Cluster.Backups.Schedule;
 
 namespace Orleans.Replication.S3;
 

@@ -1,5 +1,5 @@
 using Microsoft.Extensions.DependencyInjection;
-using Orleans.Replication.Cluster.Catalog;
+using Orleans.Replication.Cluster.Contracts;
 using Orleans.Replication.Testing;
 using Orleans.Replication.Testing.Contracts;
 using Orleans.Replication.Testing.Silos;

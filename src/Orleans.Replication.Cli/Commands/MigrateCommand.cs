@@ -1,6 +1,6 @@
 using System.CommandLine;
 using Orleans.Replication.Raft;
-using Orleans.Replication.Raft.Migration;
+using Orleans.Replication.Raft.Upgrade;
 
 namespace Orleans.Replication.Cli;
 

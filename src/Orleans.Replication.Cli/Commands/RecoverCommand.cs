@@ -1,6 +1,6 @@
 using System.CommandLine;
 using System.Text;
-using Orleans.Replication.Cluster.BackupSchedule;
+using Orleans.Replication.Cluster.Backups.Schedule;
 using Orleans.Replication.Cluster.Identity;
 using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Cluster.Sites;

@@ -1,5 +1,5 @@
 using System.CommandLine;
-using Orleans.Replication.Cluster.Restores;
+using Orleans.Replication.Cluster.Backups.Restores;
 using Orleans.Replication.Libp2p;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Backups;

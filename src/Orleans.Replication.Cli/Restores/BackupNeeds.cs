@@ -1,4 +1,4 @@
-using Orleans.Replication.Cluster.Stores;
+using Orleans.Replication.Cluster.Migrations;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Backups;

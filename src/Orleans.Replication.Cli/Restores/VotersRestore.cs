@@ -1,5 +1,5 @@
 using System.Text;
-using Orleans.Replication.Cluster.Restores;
+using Orleans.Replication.Cluster.Backups.Restores;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Backups;
 using Orleans.Replication.Raft.Model;

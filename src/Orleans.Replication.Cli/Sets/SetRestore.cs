@@ -1,6 +1,6 @@
 using System.Globalization;
 using System.Text;
-using Orleans.Replication.Cluster.Restores;
+using Orleans.Replication.Cluster.Backups.Restores;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Backups;
 using Orleans.Replication.Raft.Model;

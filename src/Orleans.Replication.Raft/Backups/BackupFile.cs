@@ -1,7 +1,7 @@
 using System.Text.Json.Serialization;
-using Orleans.Replication.Raft.Format1;
 using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Raft.Storage;
+using Orleans.Replication.Raft.Upgrade.Format1;
 
 namespace Orleans.Replication.Raft.Backups;
 

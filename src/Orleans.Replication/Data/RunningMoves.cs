@@ -1,5 +1,5 @@
 using Microsoft.Extensions.DependencyInjection;
-using Orleans.Replication.Cluster.Stores;
+using Orleans.Replication.Cluster.Migrations;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Network.Rpc;
 using Orleans.Runtime;

@@ -8,7 +8,7 @@ using Orleans.Metadata;
 using Orleans.Replication.Data;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Model;
-using Orleans.Replication.Providers.Storage.Moves;
+using Orleans.Replication.Providers.Storage.Migrations;
 using Orleans.Replication.ProviderSupport;
 using Orleans.Replication.Serialization.Classes;
 using Orleans.Replication.Serialization.Contracts;

@@ -5,6 +5,7 @@ using Orleans.Replication.Cluster.Administration;
 using Orleans.Replication.Cluster.Discovery;
 using Orleans.Replication.Cluster.Identity;
 using Orleans.Replication.Cluster.Joining;
+using Orleans.Replication.Cluster.Leaving;
 using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Cluster.Sites;
 using Orleans.Replication.Lifecycle;

@@ -1,7 +1,7 @@
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Metadata;
 using Orleans.Replication.Cluster.Administration;
-using Orleans.Replication.Cluster.Catalog;
+using Orleans.Replication.Cluster.Contracts;
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Cluster.Sites;
 using Orleans.Replication.Hosting.Health;

@@ -13,7 +13,7 @@ using Orleans.Replication.Cluster.Sites;
 using Orleans.Replication.Data;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Internals;
-using Orleans.Replication.Providers.Storage.Moves;
+using Orleans.Replication.Providers.Storage.Migrations;
 using Orleans.Replication.ProviderSupport;
 using Orleans.Runtime;
 using Orleans.Storage;

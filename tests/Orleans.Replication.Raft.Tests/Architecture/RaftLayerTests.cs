@@ -10,7 +10,7 @@ public sealed class RaftLayerTests
         typeof(RaftNode).Assembly,
         "Messages", "Runtime", "Model", "Time", "Diagnostics", "Rules", "Storage", "Log", "Wire", "StateMachine", "Snapshots",
         "Engine",
-        "Membership", "Reads", "Proposals", "Versions", "Upkeep", "Format1", "Backups", "Migration", "Adapter", "Replica", "Serving",
+        "Membership", "Reads", "Proposals", "Versions", "Upkeep", "Upgrade/Format1", "Backups", "Upgrade", "Adapter", "Replica", "Serving",
         PackageLayers.Root, "Consensus", "Compatibility");
 
     [Fact]

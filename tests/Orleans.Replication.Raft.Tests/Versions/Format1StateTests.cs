@@ -1,6 +1,6 @@
 using System.Buffers.Binary;
 using System.Text;
-using Orleans.Replication.Raft.Migration;
+using Orleans.Replication.Raft.Upgrade;
 using RocksDbSharp;
 
 namespace Orleans.Replication.Raft.Tests.Versions;

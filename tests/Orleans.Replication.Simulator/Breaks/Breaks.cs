@@ -1,8 +1,8 @@
 using HarmonyLib;
-using Orleans.Replication.Cluster.Administration;
 using Orleans.Replication.Cluster.Backups;
 using Orleans.Replication.Cluster.Discovery;
 using Orleans.Replication.Cluster.Identity;
+using Orleans.Replication.Cluster.Leaving;
 using Orleans.Replication.Cluster.Moves;
 using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Groups;

@@ -1,4 +1,4 @@
-using Orleans.Replication.Cluster.Catalog;
+using Orleans.Replication.Cluster.Contracts;
 using Orleans.Replication.Serialization.Contracts;
 using Orleans.Replication.Simulator.Applications;
 using static Orleans.Replication.Simulator.Breaks;

@@ -1,5 +1,5 @@
 using System.Globalization;
-using Orleans.Replication.Cluster.BackupSchedule;
+using Orleans.Replication.Cluster.Backups.Schedule;
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Data;
 using Orleans.Replication.Raft.Backups;

@@ -1,5 +1,5 @@
 using HarmonyLib;
-using Orleans.Replication.Cluster.Administration;
+using Orleans.Replication.Cluster.Leaving;
 using Orleans.Replication.Raft.Engine;
 using Orleans.Replication.Raft.Membership;
 using Orleans.Replication.Raft.Messages;

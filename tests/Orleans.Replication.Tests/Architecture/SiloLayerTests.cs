@@ -17,8 +17,9 @@ public sealed class SiloLayerTests
         "Serialization/TypeNames", "Serialization/Json", "Serialization/Values", "Serialization/Contracts",
         "Serialization/Builds",
         "Cluster/Messages", "Cluster/Identity", "Cluster/Sites", "Cluster/Discovery", "Cluster/Shards", "Cluster/Joining",
-        "Cluster/Restores", "Cluster/Catalog",
-        "Cluster/Backups", "Cluster/Stores", "Cluster/BackupSchedule", "Cluster/Moves", "Cluster/Administration",
+        "Cluster/Backups/Restores", "Cluster/Contracts", "Cluster/Catalog",
+        "Cluster/Backups", "Cluster/Migrations", "Cluster/Backups/Schedule", "Cluster/Moves", "Cluster/Leaving",
+        "Cluster/Administration",
         "ProviderSupport", "Jobs", "Data", "Providers/*",
         "Hosting/Health", "Hosting", "Compatibility");
 

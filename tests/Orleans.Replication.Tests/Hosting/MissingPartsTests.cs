@@ -5,7 +5,7 @@ using Orleans.Configuration;
 using Orleans.Hosting;
 using Orleans.Replication.Internals;
 using Orleans.Replication.Lifecycle;
-using Orleans.Replication.Providers.Storage.Moves;
+using Orleans.Replication.Providers.Storage.Migrations;
 using Orleans.Replication.Tests.Architecture;
 using Orleans.Replication.Tests.Cluster.Stores;
 using Orleans.Replication.Tests.Providers.Storage;

@@ -2,6 +2,7 @@ using System.Diagnostics.Metrics;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
+using Orleans.Replication.Cluster.Contracts;
 using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;

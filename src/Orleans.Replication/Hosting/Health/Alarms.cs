@@ -1,6 +1,6 @@
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Cluster.Identity;
-using Orleans.Replication.Cluster.Joining;
+using Orleans.Replication.Cluster.Leaving;
 using Orleans.Replication.Cluster.Sites;
 using Orleans.Replication.Data;
 using Orleans.Replication.Jobs;

@@ -1,5 +1,5 @@
 using Microsoft.Extensions.Diagnostics.HealthChecks;
-using Orleans.Replication.Cluster.Stores;
+using Orleans.Replication.Cluster.Migrations;
 
 namespace Orleans.Replication.Hosting.Health;
 

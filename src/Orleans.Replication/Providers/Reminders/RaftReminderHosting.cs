@@ -3,12 +3,12 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Cluster.Catalog;
-using Orleans.Replication.Cluster.Stores;
+using Orleans.Replication.Cluster.Migrations;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Jobs;
 using Orleans.Replication.Providers.Reminders;
-using Orleans.Replication.Providers.Reminders.Moves;
+using Orleans.Replication.Providers.Reminders.Migrations;
 using Orleans.Replication.ProviderSupport;
 using Orleans.Runtime;
 

@@ -4,7 +4,7 @@ using Orleans.Configuration;
 using Orleans.Replication.Cluster.Catalog;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Tables;
-using Orleans.Replication.Providers.Reminders.Moves;
+using Orleans.Replication.Providers.Reminders.Migrations;
 using Orleans.Replication.ProviderSupport;
 using Orleans.Replication.Raft;
 using Orleans.Runtime;

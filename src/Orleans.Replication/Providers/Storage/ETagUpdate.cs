@@ -1,5 +1,5 @@
 using System.Runtime.CompilerServices;
-using Orleans.Replication.Providers.Storage.Moves;
+using Orleans.Replication.Providers.Storage.Migrations;
 
 namespace Orleans.Replication.Providers.Storage;
 

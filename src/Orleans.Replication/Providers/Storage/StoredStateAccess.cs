@@ -1,6 +1,6 @@
 using Orleans.Replication.Data;
 using Orleans.Replication.Groups.Catalog;
-using Orleans.Replication.Providers.Storage.Moves;
+using Orleans.Replication.Providers.Storage.Migrations;
 using Orleans.Replication.Raft;
 using Orleans.Runtime;
 

@@ -1,7 +1,7 @@
 using System.Runtime.CompilerServices;
 using System.Text;
 using Microsoft.Extensions.DependencyInjection;
-using Orleans.Replication.Providers.Storage.Moves;
+using Orleans.Replication.Providers.Storage.Migrations;
 using Orleans.Storage;
 
 namespace Orleans.Replication.Simulator.Applications;

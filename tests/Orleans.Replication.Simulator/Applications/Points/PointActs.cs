@@ -1,6 +1,6 @@
 using System.Text.Json.Nodes;
 using Microsoft.Extensions.DependencyInjection;
-using Orleans.Replication.Cluster.BackupSchedule;
+using Orleans.Replication.Cluster.Backups.Schedule;
 using Orleans.Replication.Raft.Backups;
 
 namespace Orleans.Replication.Simulator.Applications;

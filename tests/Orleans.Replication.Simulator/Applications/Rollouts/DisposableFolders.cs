@@ -1,7 +1,7 @@
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Configuration;
 using Orleans.Replication.Cluster.Discovery;
-using Orleans.Replication.Cluster.Joining;
+using Orleans.Replication.Cluster.Leaving;
 using Orleans.Replication.Network.Transport;
 
 namespace Orleans.Replication.Simulator.Applications;

@@ -1,7 +1,7 @@
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Orleans.Configuration;
-using Orleans.Replication.Cluster.Administration;
+using Orleans.Replication.Cluster.Leaving;
 
 namespace Orleans.Replication.Simulator.Applications;
 

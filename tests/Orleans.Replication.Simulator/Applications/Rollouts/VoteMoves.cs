@@ -1,5 +1,5 @@
 using HarmonyLib;
-using Orleans.Replication.Cluster.Administration;
+using Orleans.Replication.Cluster.Leaving;
 using Orleans.Replication.Raft.Adapter;
 
 namespace Orleans.Replication.Simulator.Applications;

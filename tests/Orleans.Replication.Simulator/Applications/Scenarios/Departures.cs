@@ -2,7 +2,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Orleans.Placement;
 using Orleans.Replication.Cli;
-using Orleans.Replication.Cluster.Administration;
+using Orleans.Replication.Cluster.Leaving;
 using Orleans.Replication.Internals;
 
 namespace Orleans.Replication.Simulator.Applications;

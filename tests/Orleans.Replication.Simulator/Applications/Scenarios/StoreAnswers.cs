@@ -1,8 +1,8 @@
 using System.Text.Json.Nodes;
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Configuration;
-using Orleans.Replication.Providers.Reminders.Moves;
-using Orleans.Replication.Providers.Storage.Moves;
+using Orleans.Replication.Providers.Reminders.Migrations;
+using Orleans.Replication.Providers.Storage.Migrations;
 using Orleans.Storage;
 
 namespace Orleans.Replication.Simulator.Applications;

@@ -14,7 +14,7 @@ internal static class Stores
         {
             Silos = 1,
             Store = StorePhase.Before,
-            OldStore = new(sim, Providers.Storage.Moves.OldKeys.AdoNet),
+            OldStore = new(sim, Providers.Storage.Migrations.OldKeys.AdoNet),
         };
         var world = new ApplicationWorld(sim, settings, []);
         var terminal = world.Terminal;

@@ -3,7 +3,7 @@ using Orleans.Configuration;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Providers.StateRules.Indexes;
-using Orleans.Replication.Providers.Storage.Moves;
+using Orleans.Replication.Providers.Storage.Migrations;
 using Orleans.Replication.Raft.Model;
 using Orleans.Serialization;
 

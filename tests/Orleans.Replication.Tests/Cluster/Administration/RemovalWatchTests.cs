@@ -1,5 +1,5 @@
 using Microsoft.Extensions.DependencyInjection;
-using Orleans.Replication.Cluster.Administration;
+using Orleans.Replication.Cluster.Leaving;
 using Orleans.Replication.Tests.Silos;
 
 namespace Orleans.Replication.Tests.Cluster.Administration;

@@ -5,7 +5,7 @@ using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Hosting;
-using Orleans.Replication.Cluster.BackupSchedule;
+using Orleans.Replication.Cluster.Backups.Schedule;
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Tests.Silos;

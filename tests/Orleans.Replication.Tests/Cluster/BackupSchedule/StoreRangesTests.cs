@@ -1,4 +1,4 @@
-using Orleans.Replication.Cluster.BackupSchedule;
+using Orleans.Replication.Cluster.Backups.Schedule;
 
 namespace Orleans.Replication.Tests.Cluster.BackupSchedule;
 

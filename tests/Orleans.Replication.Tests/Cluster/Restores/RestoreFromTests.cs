@@ -1,7 +1,7 @@
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Hosting;
+using Orleans.Replication.Cluster.Backups.Restores;
 using Orleans.Replication.Cluster.Discovery;
-using Orleans.Replication.Cluster.Restores;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Tests.Providers.Clustering;
 using Orleans.Replication.Tests.Providers.Storage;

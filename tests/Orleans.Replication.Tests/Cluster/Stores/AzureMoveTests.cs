@@ -1,6 +1,6 @@
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Configuration;
-using Orleans.Replication.Providers.Storage.Moves;
+using Orleans.Replication.Providers.Storage.Migrations;
 using Orleans.Replication.Tests.Cluster.BackupSchedule;
 using Orleans.Replication.Tests.Silos;
 using Orleans.Runtime;

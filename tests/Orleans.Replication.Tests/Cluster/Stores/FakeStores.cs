@@ -1,8 +1,8 @@
 using System.Collections.Concurrent;
 using System.Globalization;
 using System.Runtime.CompilerServices;
-using Orleans.Replication.Providers.Reminders.Moves;
-using Orleans.Replication.Providers.Storage.Moves;
+using Orleans.Replication.Providers.Reminders.Migrations;
+using Orleans.Replication.Providers.Storage.Migrations;
 using Orleans.Runtime;
 using Orleans.Storage;
 

@@ -2,7 +2,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Orleans.Concurrency;
 using Orleans.EventSourcing;
 using Orleans.Providers;
-using Orleans.Replication.Providers.Storage.Moves;
+using Orleans.Replication.Providers.Storage.Migrations;
 using Orleans.Runtime;
 using Orleans.Storage;
 using Orleans.Transactions.Abstractions;

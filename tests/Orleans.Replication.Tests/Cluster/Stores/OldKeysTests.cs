@@ -1,5 +1,5 @@
 using System.Text;
-using Orleans.Replication.Providers.Storage.Moves;
+using Orleans.Replication.Providers.Storage.Migrations;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Tests.Cluster.Stores;

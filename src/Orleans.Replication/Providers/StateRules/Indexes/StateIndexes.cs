@@ -1,5 +1,5 @@
 using System.Collections.Concurrent;
-using Orleans.Replication.Cluster.Stores;
+using Orleans.Replication.Cluster.Migrations;
 using Orleans.Replication.Data;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Tables;

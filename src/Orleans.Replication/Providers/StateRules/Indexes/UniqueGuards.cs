@@ -1,7 +1,7 @@
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Cluster.Catalog;
+using Orleans.Replication.Cluster.Migrations;
 using Orleans.Replication.Cluster.Moves;
-using Orleans.Replication.Cluster.Stores;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Lifecycle;

@@ -1,4 +1,4 @@
-using Orleans.Replication.Cluster.Catalog;
+using Orleans.Replication.Cluster.Contracts;
 using Orleans.Replication.Data;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;

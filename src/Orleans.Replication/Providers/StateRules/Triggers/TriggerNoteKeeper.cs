@@ -1,4 +1,4 @@
-using Orleans.Replication.Cluster.Catalog;
+using Orleans.Replication.Cluster.Contracts;
 using Orleans.Replication.Jobs;
 using Orleans.Replication.Serialization.Contracts;
 
