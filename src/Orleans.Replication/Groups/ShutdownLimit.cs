@@ -2,6 +2,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
+using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Model;
 using Orleans.Runtime;
 
@@ -13,9 +14,6 @@ namespace Orleans.Replication.Groups;
 internal sealed class ShutdownLimit(IOptions<RaftReplicationOptions> options, [SiloClock] TimeProvider time)
     : ILifecycleParticipant<ISiloLifecycle>
 {
-    // A silo that has started stops from the last stage. A silo whose start failed stops from the stage that it had reached.
-    private const int AfterStart = ServiceLifecycleStage.RuntimeInitialize + 2;
-
     private volatile bool _stopping;
     private volatile bool _lostMajority;
 
@@ -42,7 +40,7 @@ internal sealed class ShutdownLimit(IOptions<RaftReplicationOptions> options, [S
     public void Participate(ISiloLifecycle lifecycle)
     {
         lifecycle.Subscribe(nameof(ShutdownLimit), ServiceLifecycleStage.Last, static _ => Task.CompletedTask, BeginAsync);
-        lifecycle.Subscribe(nameof(ShutdownLimit), AfterStart, static _ => Task.CompletedTask, BeginAsync);
+        lifecycle.Subscribe(nameof(ShutdownLimit), ReplicationStages.BeforeDead, static _ => Task.CompletedTask, BeginAsync);
     }
 
     /// <summary>Uses a group. While the silo stops, the access has a time limit.</summary>

@@ -99,7 +99,7 @@ public sealed class FailedStartTests(FailedStartTests.TwoOfThree running) : ICla
     [Theory]
     [InlineData(ServiceLifecycleStage.RuntimeServices)]
     [InlineData(ServiceLifecycleStage.RuntimeGrainServices + 1)]
-    [InlineData(ReplicationStages.CatchUp - 2)]
+    [InlineData(ReplicationStages.ChecksBegin)]
     [InlineData(ServiceLifecycleStage.BecomeActive - 1)]
     public async Task Run_ends_at_Ctrl_C_without_a_majority(int stage)
     {

@@ -64,9 +64,9 @@ internal sealed partial class CatalogWatch(
                 "Names for which this silo contradicts the catalog.");
         _meter.CreateObservableGauge(
             "orleans.replication.catalog.unclaimed", () => _unclaimed.Count, "{name}", "Names with data on this silo that no silo claims.");
-        observer.Subscribe(nameof(CatalogCheck.RefuseEarlyAsync), ReplicationStages.CatchUp - 1, check.RefuseEarlyAsync);
-        observer.Subscribe(nameof(CatalogCheck), ReplicationStages.CatchUp + 1, StartAsync);
-        loops.Subscribe(observer, "Catalog", ReplicationStages.CatchUp + 2, RunAsync);
+        observer.Subscribe(nameof(CatalogCheck.RefuseEarlyAsync), ReplicationStages.EarlyChecks, check.RefuseEarlyAsync);
+        observer.Subscribe(nameof(CatalogCheck), ReplicationStages.CatalogChecks, StartAsync);
+        loops.Subscribe(observer, "Catalog", ReplicationStages.Accepted, RunAsync);
         contracts.Participate(observer, loops);
     }
 

@@ -79,9 +79,9 @@ internal sealed partial class ContractCheck(
     {
         // Many classes take a moment, which the replicas need anyway to open.
         if (options.Value.RefuseBreakingChanges)
-            loops.Subscribe(lifecycle, "description of state contracts", ReplicationStages.Host - 1, DescribeAsync);
-        lifecycle.Subscribe(nameof(ContractCheck), ReplicationStages.CatchUp + 2, _ => EnterAsync(Phase.Serving), NoteAtStopAsync);
-        loops.Subscribe(lifecycle, "noting of state contracts", ReplicationStages.CatchUp + 3, RunAsync);
+            loops.Subscribe(lifecycle, "description of state contracts", ReplicationStages.BesideHost, DescribeAsync);
+        lifecycle.Subscribe(nameof(ContractCheck), ReplicationStages.Accepted, _ => EnterAsync(Phase.Serving), NoteAtStopAsync);
+        loops.Subscribe(lifecycle, "noting of state contracts", ReplicationStages.ContractNoting, RunAsync);
         lifecycle.Subscribe("use of state contracts", ServiceLifecycleStage.Last, _ => EnterAsync(Phase.Started));
 
         Task DescribeAsync(CancellationToken stopping) => Task.FromResult(declared.Describe(Due, stopping));

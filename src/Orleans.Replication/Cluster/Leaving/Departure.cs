@@ -21,9 +21,6 @@ internal sealed partial class Departure(
     IReplicationHost host, KnownSets sets, IOptions<RaftReplicationOptions> options, IOptions<HostOptions> hosting,
     IServiceProvider services, [SiloClock] TimeProvider time, ILoggerFactory loggers) : ILifecycleParticipant<ISiloLifecycle>
 {
-    /// <summary>Stops after all of Orleans, and before the replicas.</summary>
-    private const int Stage = ReplicationStages.Host + 2;
-
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(200);
 
     private readonly ILogger _logger = loggers.CreateLogger(LogCategories.ReplicationHost);
@@ -64,7 +61,7 @@ internal sealed partial class Departure(
     {
         observer.Subscribe(
             nameof(Departure), ServiceLifecycleStage.Last, _ => Task.FromResult(_started.TrySetResult()), NoteStopAsync);
-        observer.Subscribe(nameof(Departure), Stage, _ => Task.CompletedTask, HoldReplicasAsync);
+        observer.Subscribe(nameof(Departure), ReplicationStages.Handover, _ => Task.CompletedTask, HoldReplicasAsync);
     }
 
     /// <summary>Keeps the replicas running during a call, within the time of the stop. Orleans may stop beside it.</summary>

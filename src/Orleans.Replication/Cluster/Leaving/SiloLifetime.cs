@@ -69,8 +69,8 @@ internal sealed partial class SiloLifetime(
         application?.ApplicationStopping.Register(Announce);
 
         // The checks of the catalog and of the contracts may read much data, and never wait for a vote.
-        lifecycle.Subscribe(nameof(SiloLifetime), ReplicationStages.CatchUp - 2, _ => AdvanceAsync(isChecking: true));
-        lifecycle.Subscribe(nameof(SiloLifetime), ReplicationStages.CatchUp + 10, _ => AdvanceAsync(isChecking: false));
+        lifecycle.Subscribe(nameof(SiloLifetime), ReplicationStages.ChecksBegin, _ => AdvanceAsync(isChecking: true));
+        lifecycle.Subscribe(nameof(SiloLifetime), ReplicationStages.ChecksEnd, _ => AdvanceAsync(isChecking: false));
         lifecycle.Subscribe(nameof(SiloLifetime), ServiceLifecycleStage.BecomeActive, _ => AdvanceAsync(isChecking: false));
         lifecycle.Subscribe(nameof(SiloLifetime), ServiceLifecycleStage.Last, CompleteAsync, AnnounceAsync);
     }

@@ -55,7 +55,7 @@ internal sealed partial class MoveService(
     {
         _meter.CreateObservableGauge(
             "orleans.replication.catalog.moves", () => Moving.Count(), "{name}", "Names whose data is being moved.");
-        loops.Subscribe(observer, "Moves", ReplicationStages.CatchUp + 2, RunAsync);
+        loops.Subscribe(observer, "Moves", ReplicationStages.Accepted, RunAsync);
     }
 
     public void Dispose() => _meter.Dispose();

@@ -21,7 +21,7 @@ internal sealed partial class ReplacementKeeper(
 
     public TimeSpan Interval => TimeSpan.FromSeconds(1);
 
-    public int Stage => ReplicationStages.CatchUp + 2;
+    public int Stage => ReplicationStages.Accepted;
 
     public IEnumerable<LeaderJob> FindDue(LedGroup led)
     {

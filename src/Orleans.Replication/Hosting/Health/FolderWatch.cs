@@ -42,7 +42,7 @@ internal sealed partial class FolderWatch(
 
     /// <summary>Starts after the groups have opened, and stops before they close.</summary>
     public void Participate(ISiloLifecycle observer) =>
-        loops.Subscribe(observer, nameof(FolderWatch), ReplicationStages.Host + 1, RunAsync);
+        loops.Subscribe(observer, nameof(FolderWatch), ReplicationStages.AfterHost, RunAsync);
 
     /// <summary>Checks the folders once. Calls must not overlap.</summary>
     public async Task CheckAsync(CancellationToken cancellationToken)

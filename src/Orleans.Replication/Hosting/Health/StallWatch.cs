@@ -38,7 +38,8 @@ internal sealed partial class StallWatch(
     public ProgressStalls Progress { get; } = new(loggers.CreateLogger(LogCategories.StallWatch));
 
     /// <summary>Starts before the groups, because the disk may hang while they open.</summary>
-    public void Participate(ISiloLifecycle observer) => loops.Subscribe(observer, nameof(StallWatch), ReplicationStages.Host - 1, RunAsync);
+    public void Participate(ISiloLifecycle observer) =>
+        loops.Subscribe(observer, nameof(StallWatch), ReplicationStages.BesideHost, RunAsync);
 
     [SuppressMessage("Design", "CA1031", Justification = "The next check must run after any error.")]
     private async Task RunAsync(CancellationToken cancellationToken)

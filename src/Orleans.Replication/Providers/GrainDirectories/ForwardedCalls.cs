@@ -4,6 +4,7 @@ using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Internals;
+using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Model;
 using Orleans.Runtime;
 
@@ -25,8 +26,6 @@ internal sealed class ForwardedCalls(
     IOptions<HostOptions> host, [SiloClock] TimeProvider time, IServiceProvider services)
     : ILifecycleParticipant<ISiloLifecycle>, IDisposable
 {
-    private const int AfterDeactivations = ServiceLifecycleStage.GrainDeactivation - 1;
-
     /// <summary>The fixed time. A call that is this long before the stop still shows that the silo is in use.</summary>
     private static readonly TimeSpan Wait = TimeSpan.FromSeconds(1);
 
@@ -64,8 +63,8 @@ internal sealed class ForwardedCalls(
         _hostStop = stopping.Register(() => Volatile.Write(ref _hostStoppedAt, Now.Ticks));
 
         // The wait has two stages, because Orleans logs a warning for a stage that takes a second.
-        lifecycle.Subscribe(nameof(ForwardedCalls), AfterDeactivations - 1, FindOwnClientAsync, EndWaitAsync);
-        lifecycle.Subscribe(nameof(ForwardedCalls), AfterDeactivations, static _ => Task.CompletedTask, BeginWaitAsync);
+        lifecycle.Subscribe(nameof(ForwardedCalls), ReplicationStages.ForwardedCalls, FindOwnClientAsync, EndWaitAsync);
+        lifecycle.Subscribe(nameof(ForwardedCalls), ReplicationStages.AfterDeactivations, static _ => Task.CompletedTask, BeginWaitAsync);
         lifecycle.Subscribe(nameof(ForwardedCalls), ServiceLifecycleStage.Last, static _ => Task.CompletedTask, BeginStopAsync);
     }
 

@@ -13,9 +13,6 @@ namespace Orleans.Replication.Providers.GrainDirectories;
 /// <summary>Runs the <see cref="LeaseHolder"/> of this silo: sends its requests, and lets callers wait for their answers.</summary>
 internal sealed partial class SiloLease : ILifecycleParticipant<ISiloLifecycle>, IDisposable
 {
-    /// <summary>Starts before the first activation. Stops after the last one, and before the silo writes that it is dead.</summary>
-    private const int Stage = ServiceLifecycleStage.RuntimeGrainServices + 1;
-
     private static readonly TimeSpan MinPause = TimeSpan.FromMilliseconds(20);
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(100);
 
@@ -152,8 +149,8 @@ internal sealed partial class SiloLease : ILifecycleParticipant<ISiloLifecycle>,
 
         // A call that waits for the lease would keep its grain from deactivating. So the waiting ends first.
         observer.Subscribe(nameof(SiloLease), ServiceLifecycleStage.Last, static _ => Task.CompletedTask, _ => _stopping.CancelAsync());
-        _loops.Subscribe(observer, nameof(SiloLease), Stage + 1, RunAsync);
-        observer.Subscribe(nameof(SiloLease), Stage, static _ => Task.CompletedTask, ReleaseAsync);
+        _loops.Subscribe(observer, nameof(SiloLease), ReplicationStages.LeaseRenewal, RunAsync);
+        observer.Subscribe(nameof(SiloLease), ReplicationStages.BeforeJoin, static _ => Task.CompletedTask, ReleaseAsync);
     }
 
     /// <inheritdoc/>

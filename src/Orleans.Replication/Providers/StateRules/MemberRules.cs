@@ -31,7 +31,7 @@ internal sealed partial class MemberRules(
     private RaftGroup Cluster => host.GetGroup(ReplicationGroups.Default);
 
     public void Participate(ISiloLifecycle lifecycle) =>
-        loops.Subscribe(lifecycle, "record of the rules of expiry", ReplicationStages.CatchUp + 2, RunAsync);
+        loops.Subscribe(lifecycle, "record of the rules of expiry", ReplicationStages.Accepted, RunAsync);
 
     /// <summary>Returns the records of the current members, from the local replica.</summary>
     public List<(string PeerId, Dictionary<string, TimeSpan> Periods)> Read() =>

@@ -34,7 +34,7 @@ internal sealed partial class AliasHistory(IServiceProvider services) : ILifecyc
     {
         // A build that is refused must leave no names behind.
         var mayBeRefused = services.GetRequiredService<IOptions<RaftReplicationOptions>>().Value.RefuseBreakingChanges;
-        var stage = mayBeRefused ? ReplicationStages.CatchUp + 2 : ServiceLifecycleStage.RuntimeStorageServices;
+        var stage = mayBeRefused ? ReplicationStages.Accepted : ServiceLifecycleStage.RuntimeStorageServices;
         services.GetService<LifecycleLoops>()?.Subscribe(lifecycle, "recording of class names", stage, RecordAsync);
     }
 

@@ -180,7 +180,7 @@ internal static class ChangedClasses
         var settings = it.With(build, refuses: newcomer != Newcomer.WithoutOption);
         it.Deployment.Settings = WithSteps(
             settings,
-            new(ReplicationStages.CatchUp - 2, () => SetCutAsync(true)),
+            new(ReplicationStages.ChecksBegin, () => SetCutAsync(true)),
             new(ReplicationStages.CatchUp + 4, () => Task.FromResult(hasPassed = true)));
         sim.Spawn(silo.StartAsync);
         await sim.Delay(Seconds(90));
@@ -251,7 +251,7 @@ internal static class ChangedClasses
         var (silo, client) = (it.Silos[0], it.Deployment.Nodes[1]);
         await silo.StopAsync();
         it.Deployment.Settings = WithSteps(
-            it.With(typeof(Breaking)), new Step(ReplicationStages.CatchUp - 2, () => sim.Delay(Seconds(40))));
+            it.With(typeof(Breaking)), new Step(ReplicationStages.ChecksBegin, () => sim.Delay(Seconds(40))));
         var starting = silo.StartAsync();
         await sim.Delay(Seconds(20));
 

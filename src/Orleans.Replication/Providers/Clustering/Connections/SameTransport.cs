@@ -1,5 +1,6 @@
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
+using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Model;
 using Orleans.Replication.Network.Transport;
 using Orleans.Runtime;
@@ -17,9 +18,6 @@ internal sealed class SameTransport(
     IMembershipTable table, ILocalSiloDetails self, IOptions<ClusterMembershipOptions> membership,
     [SiloClock] TimeProvider time) : ILifecycleParticipant<ISiloLifecycle>
 {
-    /// <summary>The stage between the initialization of the membership table and the join of this silo. After the join, other silos could not reach this silo and would declare it dead.</summary>
-    private const int BeforeJoining = ServiceLifecycleStage.RuntimeGrainServices + 1;
-
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(250);
 
@@ -27,7 +25,7 @@ internal sealed class SameTransport(
     public void Participate(ISiloLifecycle observer)
     {
         ArgumentNullException.ThrowIfNull(observer);
-        observer.Subscribe(nameof(SameTransport), BeforeJoining, CheckAsync);
+        observer.Subscribe(nameof(SameTransport), ReplicationStages.BeforeJoin, CheckAsync);
     }
 
     private async Task CheckAsync(CancellationToken cancellationToken)

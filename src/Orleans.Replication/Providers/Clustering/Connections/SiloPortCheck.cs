@@ -39,7 +39,7 @@ internal sealed partial class SiloPortCheck(
 
     /// <remarks>Runs before the silo joins a group, so that it leaves no member behind.</remarks>
     public void Participate(ISiloLifecycle observer) =>
-        observer.Subscribe(nameof(SiloPortCheck), ReplicationStages.Host - 2, CheckAsync);
+        observer.Subscribe(nameof(SiloPortCheck), ReplicationStages.PortCheck, CheckAsync);
 
     /// <summary>True with Orleans' development clustering, and for a single silo that has its own membership table.</summary>
     private static bool IsForDevelopment(IServiceProvider services)

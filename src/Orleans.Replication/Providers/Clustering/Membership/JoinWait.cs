@@ -17,9 +17,6 @@ internal sealed partial class JoinWait(
     LifecycleLoops loops, [SiloClock] TimeProvider time, ILoggerFactory loggers)
     : ILifecycleParticipant<ISiloLifecycle>
 {
-    /// <summary>The stage directly before Orleans validates the connections to all active silos.</summary>
-    private const int Stage = ServiceLifecycleStage.Active - 101;
-
     private const int LooksPerLogLine = 6;
 
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(5);
@@ -32,8 +29,8 @@ internal sealed partial class JoinWait(
 
     public void Participate(ISiloLifecycle observer)
     {
-        observer.Subscribe(nameof(LostProcesses), Stage, lost.LookBeforeJoinAsync);
-        loops.Subscribe(observer, nameof(JoinWait), Stage, RunAsync);
+        observer.Subscribe(nameof(LostProcesses), ReplicationStages.BeforeValidation, lost.LookBeforeJoinAsync);
+        loops.Subscribe(observer, nameof(JoinWait), ReplicationStages.BeforeValidation, RunAsync);
     }
 
     private async Task RunAsync(CancellationToken cancellationToken)

@@ -21,9 +21,6 @@ internal sealed partial class TableNews(
     ILoggerFactory loggers,
     IReplicationHost? host = null) : ILifecycleParticipant<ISiloLifecycle>
 {
-    // Orleans reads the table for the first time one stage earlier.
-    private const int TableIsRead = ServiceLifecycleStage.RuntimeGrainServices + 1;
-
     private static readonly TimeSpan RetryDelay = TimeSpan.FromSeconds(1);
 
     private readonly ILogger _logger = loggers.CreateLogger(LogCategories.TableNews);
@@ -34,7 +31,7 @@ internal sealed partial class TableNews(
     {
         ArgumentNullException.ThrowIfNull(observer);
         if (host is not null)
-            loops.Subscribe(observer, nameof(TableNews), TableIsRead, RunAsync);
+            loops.Subscribe(observer, nameof(TableNews), ReplicationStages.BeforeJoin, RunAsync);
     }
 
     [SuppressMessage("Design", "CA1031", Justification = "The runtime also reads the table periodically. A replica that is out of service may recover.")]

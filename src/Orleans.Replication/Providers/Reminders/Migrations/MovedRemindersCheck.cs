@@ -19,7 +19,7 @@ internal sealed class MovedRemindersCheck(DataRoutes routes, IServiceProviderIsS
     public void Participate(ISiloLifecycle observer)
     {
         if (!services.IsService(typeof(IReminderTable)) && types.Value.Classes.Any(typeof(IRemindable).IsAssignableFrom))
-            observer.Subscribe(nameof(MovedRemindersCheck), ReplicationStages.CatchUp + 2, _ => CheckAsync());
+            observer.Subscribe(nameof(MovedRemindersCheck), ReplicationStages.Accepted, _ => CheckAsync());
     }
 
     private Task CheckAsync() => MoveMark.In(routes, DataNames.Reminders) is { Exists: true, IsUnchecked: false, Name: var name }

@@ -37,7 +37,7 @@ internal sealed class UniqueGuards(DeclaredRules own, SiloRules silos, DataRoute
     public void Participate(ISiloLifecycle lifecycle)
     {
         if (own.Unique.Length > 0)
-            lifecycle.Subscribe(nameof(UniqueGuards), ReplicationStages.CatchUp + 2, CheckCatalogAsync);
+            lifecycle.Subscribe(nameof(UniqueGuards), ReplicationStages.Accepted, CheckCatalogAsync);
     }
 
     public string? Find(string provider) => silos.FindUnique(provider) is { } index

@@ -23,7 +23,7 @@ internal sealed class VersionTimes(IReplicationHost host, DeclaredRules own, Lif
     public void Participate(ISiloLifecycle lifecycle)
     {
         if (own.Triggers.Length > 0)
-            loops.Subscribe(lifecycle, "times of versions", ReplicationStages.CatchUp + 2, RunAsync);
+            loops.Subscribe(lifecycle, "times of versions", ReplicationStages.Accepted, RunAsync);
     }
 
     /// <summary>Returns a lower limit for the age of a version. It is never above the time for which this silo has run.</summary>
