@@ -4,6 +4,7 @@ using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Libp2p;
+using Orleans.Replication.Model;
 using Orleans.Replication.Nethermind.Connections;
 using Orleans.Replication.Nethermind.Library;
 using Orleans.Replication.Network.Transport;
@@ -36,7 +37,7 @@ public sealed partial class NethermindTransport : ISiloTransport
         LibraryFit.RequireTypesOf(typeof(NethermindTransport).Assembly);
         _node = new(() =>
         {
-            using var identity = Libp2pTransport.LoadIdentity(Path.GetFullPath(replication.Value.DataDirectory));
+            using var identity = DataFolder.LoadIdentity(Path.GetFullPath(replication.Value.DataDirectory));
             var node = LibraryFit.Use(() => new Node(identity, HostSettings.Create(replication.Value), loggers));
             node.Peers.Changed += (peer, isConnected) => (isConnected ? PeerConnected : PeerDisconnected)?.Invoke(peer.ToString());
             return node;

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using Orleans.Replication.Libp2p;
+using Orleans.Replication.Model;
 
 namespace Orleans.Replication.Cli;
 
@@ -10,7 +11,7 @@ namespace Orleans.Replication.Cli;
 internal sealed class KeygenCommand : Command
 {
     /// <summary>The name of the identity file in the data folder of a silo (DESIGN 6).</summary>
-    private const string FileName = "identity.key";
+    private const string FileName = DataFolder.Key;
 
     private readonly Option<DirectoryInfo> _data = new("--data")
     {

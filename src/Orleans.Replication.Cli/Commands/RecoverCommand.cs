@@ -7,7 +7,6 @@ using Orleans.Replication.Cluster.Sites;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Model;
-using Orleans.Replication.Network.Transport;
 using Orleans.Replication.Providers.Clustering.Membership;
 using Orleans.Replication.Providers.GrainDirectories;
 using Orleans.Replication.Raft;

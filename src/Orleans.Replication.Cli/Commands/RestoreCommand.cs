@@ -1,6 +1,7 @@
 using System.CommandLine;
 using Orleans.Replication.Cluster.Backups.Restores;
 using Orleans.Replication.Libp2p;
+using Orleans.Replication.Model;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Backups;
 
@@ -139,7 +140,7 @@ internal sealed class RestoreCommand : OperatorCommand
 
     private static string MemberOf(string data)
     {
-        var key = Path.Combine(data, "identity.key");
+        var key = Path.Combine(data, DataFolder.Key);
         if (!File.Exists(key))
             throw new ArgumentException($"'{key}' does not exist, so the member is unknown. Create it with 'orleans-replication keygen --data {data}', or copy the silo's original file there.");
         using var identity = PeerIdentity.LoadOrCreate(key);

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using Orleans.Replication.Model;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Backups;
 
@@ -112,7 +113,7 @@ internal sealed class VerifyCommand : OperatorCommand
     {
         if (named is not null)
             return [named];
-        var groups = Path.Combine(dataDirectory, "groups");
+        var groups = Path.Combine(dataDirectory, DataFolder.Groups);
         var found = Directory.Exists(groups)
             ? Directory.EnumerateDirectories(groups).Select(folder => Path.GetFileName(folder)).Where(name => !name.Contains(".before-", StringComparison.Ordinal)).Order(StringComparer.Ordinal).ToList()
             : [];

@@ -1,5 +1,6 @@
 using System.Globalization;
 using Orleans.Replication.Cluster.Backups.Restores;
+using Orleans.Replication.Model;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Backups;
 using Orleans.Replication.Raft.Storage;
@@ -9,9 +10,6 @@ namespace Orleans.Replication.Cli;
 /// <summary>Leaves a verified copy of a backup in a data folder. The silo restores it at its next start. Can be repeated.</summary>
 internal sealed class BackupDeposit(string path, string data)
 {
-    /// <summary>Everything that ties a data folder to a cluster. The silo keeps its key.</summary>
-    private static readonly string[] OfCluster = ["groups", "log", "founders", "new-disk", "format", "restore-plan"];
-
     private readonly RestoreFiles _files = new(data);
     private readonly BackupNeeds _needs = new();
 
@@ -23,8 +21,8 @@ internal sealed class BackupDeposit(string path, string data)
         var backup = await GivenBackup.OpenAsync(path, cancellationToken).ConfigureAwait(false);
         DataFolderVersion.RequireKnown(data);
         RequireStopped();
-        var present = OfCluster.Where(name => Path.Exists(Path.Combine(data, name))).ToList();
-        if (present.Contains("groups") && !replace)
+        var present = DataFolder.OfCluster.Where(name => Path.Exists(Path.Combine(data, name))).ToList();
+        if (present.Contains(DataFolder.Groups) && !replace)
         {
             throw new RaftStorageException(
                 $"'{data}' contains data, and nothing was restored. Use an empty data folder, or allow this command to "
@@ -74,7 +72,7 @@ internal sealed class BackupDeposit(string path, string data)
     private string? MoveAside(List<string> names)
     {
         // A silo that has only waited for others leaves its id, and no data.
-        if (names is [] or ["new-disk"])
+        if (names is [] or [DataFolder.NewDisk])
         {
             names.ForEach(name => HeldFiles.Delete(Path.Combine(data, name)));
             return null;

@@ -9,7 +9,7 @@ namespace Orleans.Replication.Raft.Storage;
 /// </summary>
 internal sealed class DataFolderVersion(string dataDirectory)
 {
-    private const string FileName = "format";
+    public const string FileName = "format";
 
     private readonly Lock _writing = new();
     private bool _hadData;

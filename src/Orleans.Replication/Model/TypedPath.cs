@@ -43,8 +43,7 @@ internal static partial class TypedPath
         }
     }
 
-    private static bool HasData(string path) =>
-        File.Exists(path) || File.Exists(Path.Combine(path, "identity.key")) || Directory.Exists(Path.Combine(path, "groups"));
+    private static bool HasData(string path) => File.Exists(path) || DataFolder.IsUsed(path);
 
     private static string Expand(string written, Func<string, string?> variable)
     {

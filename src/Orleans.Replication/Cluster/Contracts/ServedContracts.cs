@@ -1,4 +1,5 @@
 using System.Globalization;
+using Orleans.Replication.Model;
 using Orleans.Replication.Raft.Storage;
 
 namespace Orleans.Replication.Cluster.Contracts;
@@ -12,7 +13,7 @@ internal sealed class ServedContracts(string dataDirectory)
     /// <summary>The hashes that have not served for the longest time are dropped beyond this number.</summary>
     private const int MaxHashes = 16 << 10;
 
-    private string FilePath => Path.Combine(dataDirectory, "contracts");
+    private string FilePath => Path.Combine(dataDirectory, DataFolder.Contracts);
 
     /// <summary>A missing or damaged file has no hashes.</summary>
     public List<long> Read()

@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using System.Text;
+using Orleans.Replication.Model;
 using Orleans.Replication.Raft.Log;
 using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Raft.Storage;
@@ -15,7 +16,7 @@ internal sealed class NewDisk(string dataDirectory, string peer)
 {
     private const int FolderIdBytes = 8;
 
-    private string FilePath => Path.Combine(dataDirectory, "new-disk");
+    private string FilePath => Path.Combine(dataDirectory, DataFolder.NewDisk);
 
     public static string PeerOf(string disk) => disk.Split('/')[0];
 

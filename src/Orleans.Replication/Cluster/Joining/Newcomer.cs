@@ -40,7 +40,7 @@ internal sealed partial class Newcomer(
     /// <summary>Why this silo is not ready. Empty before the first check; null when the wait is over.</summary>
     public IReadOnlyList<string>? WaitsFor => _waitsFor;
 
-    private string FilePath => Path.Combine(options.Value.DataDirectory, "newcomer");
+    private string FilePath => Path.Combine(options.Value.DataDirectory, DataFolder.Newcomer);
 
     /// <summary>Describes a voter that a silo has to replace.</summary>
     public static string DescribeLostVoter(string group, string lost, RaftOptions options) =>

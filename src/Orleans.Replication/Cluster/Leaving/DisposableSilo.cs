@@ -4,7 +4,6 @@ using Orleans.Configuration;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Model;
-using Orleans.Replication.Network.Transport;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Storage;
 

@@ -2,7 +2,6 @@ using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Model;
-using Orleans.Replication.Network.Transport;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Runtime;
 

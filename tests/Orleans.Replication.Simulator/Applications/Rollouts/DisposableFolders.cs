@@ -2,7 +2,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Orleans.Configuration;
 using Orleans.Replication.Cluster.Discovery;
 using Orleans.Replication.Cluster.Leaving;
-using Orleans.Replication.Network.Transport;
+using Orleans.Replication.Model;
 
 namespace Orleans.Replication.Simulator.Applications;
 

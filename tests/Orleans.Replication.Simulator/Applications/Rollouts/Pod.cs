@@ -1,6 +1,6 @@
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Configuration;
-using Orleans.Replication.Network.Transport;
+using Orleans.Replication.Model;
 
 namespace Orleans.Replication.Simulator.Applications;
 

@@ -1,5 +1,5 @@
 using Orleans.Configuration;
-using Orleans.Replication.Network.Transport;
+using Orleans.Replication.Model;
 using Orleans.Replication.Raft.Storage;
 using Orleans.Replication.Tests.Silos;
 

@@ -1,5 +1,5 @@
 using Orleans.Configuration;
-using Orleans.Replication.Network.Transport;
+using Orleans.Replication.Model;
 
 namespace Orleans.Replication.Tests.Network.Transport;
 
@@ -15,7 +15,7 @@ public sealed class TcpTransportContractTests : SiloTransportContract
 
     protected override ISiloTransport Create(RaftReplicationOptions options, bool isClient)
     {
-        using var identity = Libp2pTransport.LoadIdentity(options.DataDirectory);
+        using var identity = DataFolder.LoadIdentity(options.DataDirectory);
         return new TcpTransport($"{options.ListenAddresses[0]}/p2p/{identity.PeerId}");
     }
 }

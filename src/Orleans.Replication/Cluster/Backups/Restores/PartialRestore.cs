@@ -1,4 +1,5 @@
 using Orleans.Configuration;
+using Orleans.Replication.Model;
 using Orleans.Replication.Raft.Backups;
 using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Raft.Storage;
@@ -44,5 +45,5 @@ internal static class PartialRestore
         || Directory.EnumerateDirectories(GroupFolder.GroupsIn(data), $"{set}.*").Any()
         || Directory.EnumerateDirectories(GroupFolder.GroupsIn(data), $"{ReplicationGroups.Default}{PathNames.AsideMark}*").Any();
 
-    private static string PathIn(string dataDirectory) => Path.Combine(dataDirectory, "restore-partial");
+    private static string PathIn(string dataDirectory) => Path.Combine(dataDirectory, DataFolder.RestorePartial);
 }

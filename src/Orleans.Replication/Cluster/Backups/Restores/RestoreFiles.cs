@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using Orleans.Replication.Model;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Backups;
 using Orleans.Replication.Raft.Model;
@@ -10,16 +11,16 @@ namespace Orleans.Replication.Cluster.Backups.Restores;
 internal sealed class RestoreFiles(string dataDirectory)
 {
     /// <summary>The copy of a backup that the command <c>restore</c> has left for the next start.</summary>
-    public string Backup => Path.Combine(dataDirectory, "restore.backup");
+    public string Backup => Path.Combine(dataDirectory, DataFolder.RestoreBackup);
 
     /// <summary>The copy of a backup that this start has fetched from the store.</summary>
-    public string Download => Path.Combine(dataDirectory, "restore.download");
+    public string Download => Path.Combine(dataDirectory, DataFolder.RestoreDownload);
 
     /// <summary>Contains the <see cref="RestoreProgress"/>.</summary>
-    public string Plan => Path.Combine(dataDirectory, "restore-plan");
+    public string Plan => Path.Combine(dataDirectory, DataFolder.RestorePlan);
 
     /// <summary>Exists while the command <c>restore</c> changes several folders. The silo does not start with it.</summary>
-    public string Unfinished => Path.Combine(dataDirectory, "restore-unfinished");
+    public string Unfinished => Path.Combine(dataDirectory, DataFolder.RestoreUnfinished);
 
     /// <summary>Returns the incarnation of the cluster that the folder is a member of (<see cref="RestoreReport.Cluster"/>).</summary>
     public string ReadCluster()

@@ -3,7 +3,7 @@ using Orleans.Configuration;
 using Orleans.Replication.Raft.Log;
 using Orleans.Replication.Raft.Storage;
 
-namespace Orleans.Replication.Network.Transport;
+namespace Orleans.Replication.Model;
 
 /// <summary>How far a replica has come.</summary>
 /// <param name="Incarnation">Null if the replica has no history.</param>
@@ -22,14 +22,7 @@ internal sealed class SetAsideFolder(string path)
     private const string Unfinished = "setting-aside";
 
     /// <summary>Has the incarnation of <c>default</c>, and then a line <c>INDEX NAME</c> for each group.</summary>
-    private const string Mark = "left-cluster";
-
-    /// <summary>Other files may belong to the application, or be backups.</summary>
-    private static readonly string[] FilesOfMember =
-    [
-        GroupFolder.GroupsIn(""), LogHolder.PathOf(""), Libp2pTransport.KeyFileName, "format", "founders", "new-disk", "newcomer",
-        "restore-plan", "restore-partial", Mark,
-    ];
+    private const string Mark = DataFolder.LeftCluster;
 
     public string FullName => Path.GetFullPath(path);
 
@@ -69,7 +62,7 @@ internal sealed class SetAsideFolder(string path)
             DurableFile.SyncFolder(data);
         }
 
-        foreach (var name in FilesOfMember.Where(name => Path.Exists(Path.Combine(data, name))))
+        foreach (var name in DataFolder.OfMember.Where(name => Path.Exists(Path.Combine(data, name))))
             Renames.Move(Path.Combine(data, name), Path.Combine(unfinished, name));
         DurableFile.SyncFolder(unfinished);
         DurableFile.SyncFolder(data);
@@ -99,7 +92,7 @@ internal sealed class SetAsideFolder(string path)
 
         foreach (var folder in new[] { LogHolder.PathOf(path), deleted }.Where(Directory.Exists))
             HeldFiles.DeleteFolder(folder);
-        foreach (var file in FilesOfMember.Except([Mark]))
+        foreach (var file in DataFolder.OfMember.Except([Mark]))
             HeldFiles.Delete(Path.Combine(path, file));
         if (Directory.EnumerateFileSystemEntries(path).Any(entry => Path.GetFileName(entry) != Mark))
             return "it has files that this silo has not moved there";

@@ -1,0 +1,50 @@
+using Orleans.Replication.Libp2p;
+using Orleans.Replication.Raft.Log;
+using Orleans.Replication.Raft.Storage;
+
+namespace Orleans.Replication.Model;
+
+/// <summary>The names in a silo's data folder. A file with another name may belong to the application, or be a backup.</summary>
+internal static class DataFolder
+{
+    public const string Key = "identity.key";
+    public const string Founders = "founders";
+    public const string NewDisk = "new-disk";
+    public const string Newcomer = "newcomer";
+    public const string Contracts = "contracts";
+    public const string LeftCluster = "left-cluster";
+    public const string RestoreBackup = "restore.backup";
+    public const string RestoreDownload = "restore.download";
+    public const string RestorePlan = "restore-plan";
+    public const string RestoreUnfinished = "restore-unfinished";
+    public const string RestorePartial = "restore-partial";
+
+    public static string Groups { get; } = GroupFolder.GroupsIn("");
+
+    /// <summary>Everything that ties the folder to a cluster. A restore moves it aside, and the silo keeps its key.</summary>
+    public static IReadOnlyList<string> OfCluster { get; } =
+        [Groups, LogHolder.PathOf(""), Founders, NewDisk, DataFolderVersion.FileName, RestorePlan];
+
+    /// <summary>Everything that makes the folder one member of a cluster. A removed silo moves it aside.</summary>
+    public static IReadOnlyList<string> OfMember { get; } = [.. OfCluster, Key, Newcomer, RestorePartial, LeftCluster];
+
+    /// <summary>True if a silo has used the folder, or has got its key there.</summary>
+    public static bool IsUsed(string folder) =>
+        File.Exists(Path.Combine(folder, Key)) || Directory.Exists(Path.Combine(folder, Groups));
+
+    /// <summary>Loads the identity in a data folder. Creates both if they do not exist.</summary>
+    /// <exception cref="ReplicationConfigurationException">The folder cannot be used.</exception>
+    public static PeerIdentity LoadIdentity(string folder)
+    {
+        try
+        {
+            Directory.CreateDirectory(folder);
+            return PeerIdentity.LoadOrCreate(Path.Combine(folder, Key));
+        }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+        {
+            throw new ReplicationConfigurationException(
+                $"The data folder '{folder}' cannot be used: {error.Message}{FileOwners.Explain(folder, error)}", error);
+        }
+    }
+}
