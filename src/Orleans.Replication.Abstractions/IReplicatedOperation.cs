@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using Orleans.Runtime;
 
 namespace Orleans.Replication;
@@ -33,7 +34,8 @@ public interface IReplicatedOperation<TState, TResult>
 /// <remarks>
 /// An empty context, as an operation gets it when another one calls it without that argument, has the values of the running operation.
 /// </remarks>
-public readonly partial struct OperationContext
+[StructLayout(LayoutKind.Auto)]
+public readonly struct OperationContext
 {
     /// <summary>False only for <c>default</c>, because <see cref="Index"/> is required.</summary>
     private readonly bool _isFilled;

@@ -12,7 +12,7 @@ namespace Orleans.Replication;
 /// of that silo, which may be a different one for each call. When the group does not exist, the first call throws.
 /// <para>The name may also be that of a shard set. Then the grain of a state decides its shard, and all states of a transaction must be in one shard.</para>
 /// </remarks>
-public partial interface IReplicationGroup
+public interface IReplicationGroup
 {
     /// <summary>The group's name.</summary>
     string Name { get; }

@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using System.ComponentModel;
 using System.Diagnostics.Metrics;
 using System.Net;
 using System.Net.Sockets;
@@ -7,7 +6,9 @@ using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 using Orleans.Replication.Libp2p.Addresses;
 using Orleans.Replication.Libp2p.Diagnostics;
+using Orleans.Replication.Libp2p.Identity;
 using Orleans.Replication.Libp2p.Protocols;
+using Orleans.Replication.Libp2p.Records;
 using Orleans.Replication.Libp2p.Relay;
 using Orleans.Replication.Libp2p.Security;
 using Orleans.Replication.Libp2p.Swarm;
@@ -117,8 +118,7 @@ public sealed partial class Libp2pHost : IProtocolHost, IAsyncDisposable
     public PeerId PeerId => Identity.PeerId;
 
     /// <summary>The public key of this host.</summary>
-    [EditorBrowsable(EditorBrowsableState.Never)]
-    public PublicKey PublicKey => Identity.PublicKey;
+    internal PublicKey PublicKey => Identity.PublicKey;
 
     /// <summary>The known addresses of other peers.</summary>
     public AddressBook AddressBook { get; } = new();
@@ -152,8 +152,7 @@ public sealed partial class Libp2pHost : IProtocolHost, IAsyncDisposable
     ];
 
     /// <summary>The latest signed record of <see cref="AnnouncedAddresses"/>, which identify sends.</summary>
-    [EditorBrowsable(EditorBrowsableState.Never)]
-    public SignedPeerRecord PeerRecord => _description.Record;
+    internal SignedPeerRecord PeerRecord => _description.Record;
 
     /// <summary>All open connections.</summary>
     public IReadOnlyList<Libp2pConnection> Connections => _connections.Snapshot();

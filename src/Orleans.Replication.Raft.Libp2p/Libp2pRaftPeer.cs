@@ -32,7 +32,7 @@ public sealed class Libp2pRaftPeer : IAsyncDisposable
     public RaftGroup Group { get; }
 
     /// <summary>Returns the id of the peer in a folder. Creates the folder and the peer's key if they are missing.</summary>
-    /// <exception cref="IdentityFileException">The key cannot be read or written.</exception>
+    /// <exception cref="Libp2pException">The key cannot be read or written.</exception>
     public static PeerId IdOf(string folder)
     {
         using var identity = PeerIdentity.LoadOrCreate(KeyFileIn(folder));

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Microsoft.Extensions.Logging;
 using Orleans.Replication.Raft.Adapter;
 using Orleans.Replication.Raft.Backups;
@@ -305,8 +304,7 @@ public sealed partial class RaftGroup
     /// <summary>Watches a record on this replica for changes. To miss no change, first create the watch, then read the record, then wait. The caller must dispose the watch.</summary>
     /// <exception cref="ArgumentException">The table is unknown.</exception>
     /// <exception cref="GroupUnavailableException">The group is not started or out of service on this member.</exception>
-    [EditorBrowsable(EditorBrowsableState.Never)]
-    public IRecordWatch WatchRecord(string table, ReadOnlySpan<byte> key)
+    internal IRecordWatch WatchRecord(string table, ReadOnlySpan<byte> key)
     {
         byte[] full = [.. PrefixOf(table), .. key];
         return Serving.State.Watches.Add(full);
@@ -315,8 +313,7 @@ public sealed partial class RaftGroup
     /// <summary>Like <see cref="WatchRecord"/>, but for all records of a table.</summary>
     /// <exception cref="ArgumentException">The table is unknown.</exception>
     /// <exception cref="GroupUnavailableException">The group is not started or out of service on this member.</exception>
-    [EditorBrowsable(EditorBrowsableState.Never)]
-    public IRecordWatch WatchTable(string table) => Serving.State.Watches.AddTable(PrefixOf(table));
+    internal IRecordWatch WatchTable(string table) => Serving.State.Watches.AddTable(PrefixOf(table));
 
     /// <summary>
     /// Transfers leadership to the voter <paramref name="to"/>. If <paramref name="to"/> is null, the leader chooses a voter. Can be called on any replica. Returns when the old leader has stepped down. The new

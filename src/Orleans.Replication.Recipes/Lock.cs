@@ -60,8 +60,7 @@ public interface ILockGrain : IGrainWithStringKey
 /// <param name="ExpiresAt">When the lease expires, in the group's time.</param>
 /// <param name="Lease">The duration of the lease; zero if it is unknown, as in data of format 1. Then only the end counts.</param>
 [GenerateSerializer, Immutable, Alias("Orleans.Replication.Recipes.LockGrant")]
-[method: System.Text.Json.Serialization.JsonConstructor, Newtonsoft.Json.JsonConstructor]
-public sealed partial record LockGrant([property: Id(0)] string Owner, [property: Id(1)] long Token,
+public sealed record LockGrant([property: Id(0)] string Owner, [property: Id(1)] long Token,
     [property: Id(2)] DateTimeOffset ExpiresAt, [property: Id(3)] TimeSpan Lease)
 {
     /// <summary>

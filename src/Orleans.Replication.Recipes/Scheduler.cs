@@ -91,8 +91,7 @@ public enum WorkStatus
 /// <param name="Outcome">The result when the work is done, otherwise the last error; null when there is neither.</param>
 /// <param name="Lease">The duration of the lease of the last claim; zero if it is unknown, as in data of format 1.</param>
 [GenerateSerializer, Immutable, Alias("Orleans.Replication.Recipes.WorkItem")]
-[method: System.Text.Json.Serialization.JsonConstructor, Newtonsoft.Json.JsonConstructor]
-public sealed partial record WorkItem(
+public sealed record WorkItem(
     [property: Id(0)] string Id,
     [property: Id(1)] string Payload,
     [property: Id(2)] WorkStatus Status,

@@ -1,5 +1,3 @@
-using System.ComponentModel;
-using System.Reflection;
 using System.Text.RegularExpressions;
 
 namespace Orleans.Replication.Docs.Tests;
@@ -21,7 +19,7 @@ public sealed partial class ReferenceTests
         var reference = string.Join('\n', Page.Read("docs/reference/options.md").Lines);
 
         var missing = PublicTypes.Where(type => type.Name.EndsWith("Options", StringComparison.Ordinal))
-            .SelectMany(type => type.GetProperties().Where(property => property.CanWrite && !IsHidden(property))
+            .SelectMany(type => type.GetProperties().Where(property => property.CanWrite)
             .Select(property => (Type: type.Name, property.Name)))
             .Where(option => !reference.Contains($"`{option.Name}`", StringComparison.Ordinal));
 
@@ -50,9 +48,6 @@ public sealed partial class ReferenceTests
 
         Assert.True(!missing.Any(), $"docs/internals/safety.md has no rule {string.Join(", ", missing)}.");
     }
-
-    /// <summary>True for a member that exists only for programs of an earlier release.</summary>
-    private static bool IsHidden(MemberInfo member) => member.GetCustomAttribute<EditorBrowsableAttribute>()?.State == EditorBrowsableState.Never;
 
     [GeneratedRegex(@"SAFETY (?<rule>S?\d+)(, (?<rule>S?\d+))*")]
     private static partial Regex Citation();

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.Text;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Backups;
 
 namespace Orleans.Replication.Cli;
 
@@ -62,11 +63,6 @@ internal sealed class LogDumpCommand : OperatorCommand
             command.Session,
             command.Sequence,
             command.Table,
-            Key = TextOf(command.Key.Span),
-            KeyHex = Convert.ToHexString(command.Key.Span),
-            KeyBytes = command.Key.Length,
-            command.ExpectedVersion,
-            command.PayloadBytes,
             Changes = command.Changes.Select(change => new
             {
                 Key = TextOf(change.Key.Span),

@@ -58,8 +58,6 @@ internal sealed class StatusCommand() : RemoteCommand(
                     Clock = Nothing(group.Clock),
                     FailedTasks = Nothing(group.FailedTasks),
                     DiskAlarm = Nothing(group.DiskAlarm),
-                    OperationsVersion = Nothing(group.OperationsVersion),
-                    DeclaredOperationsVersion = Nothing(group.OperationsVersion),
                     Members = group.Members.Select(member =>
                         new { member.PeerId, Name = names.Find(member.PeerId), Addresses = member.Addresses.ToArray(), member.Role }),
                 }),
@@ -211,8 +209,6 @@ internal sealed class StatusCommand() : RemoteCommand(
     }
 
     private static string? Nothing(string text) => text.Length == 0 ? null : text;
-
-    private static int? Nothing(int version) => version == 0 ? null : version;
 
     private static string Text(long number) => number.ToString(CultureInfo.InvariantCulture);
 }

@@ -1,6 +1,5 @@
 using System.Buffers;
 using System.Collections.Immutable;
-using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using System.Net;
 using Google.Protobuf;
@@ -33,8 +32,7 @@ public sealed class Multiaddr : IEquatable<Multiaddr>, ISpanParsable<Multiaddr>,
     public ReadOnlyMemory<byte> Bytes => _bytes;
 
     /// <summary>The parts, from left to right; at least one.</summary>
-    [EditorBrowsable(EditorBrowsableState.Never)]
-    public ImmutableArray<MultiaddrPart> Parts { get; }
+    internal ImmutableArray<MultiaddrPart> Parts { get; }
 
     /// <summary>
     /// The peer that is reached at the address: the value of its last <c>p2p</c> part; null without one. The id of a relay, before
@@ -272,14 +270,4 @@ public sealed class Multiaddr : IEquatable<Multiaddr>, ISpanParsable<Multiaddr>,
         writer.Write(bytes);
         return true;
     }
-}
-
-/// <summary>One part of a <see cref="Multiaddr"/>: a protocol and its value.</summary>
-/// <param name="Protocol">The protocol.</param>
-/// <param name="Value">The value in its text form; empty when the protocol has no value.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly record struct MultiaddrPart(MultiaddrProtocol Protocol, string Value)
-{
-    /// <summary>The text form of the part, for example <c>/tcp/4001</c>.</summary>
-    public override string ToString() => Protocol is null ? string.Empty : Protocol.HasValue ? $"/{Protocol.Name}/{Value}" : $"/{Protocol.Name}";
 }

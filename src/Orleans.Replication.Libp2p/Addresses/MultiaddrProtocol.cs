@@ -1,12 +1,9 @@
 using System.Collections.Frozen;
-using System.ComponentModel;
-using Orleans.Replication.Libp2p.Addresses;
 
-namespace Orleans.Replication.Libp2p;
+namespace Orleans.Replication.Libp2p.Addresses;
 
 /// <summary>A protocol of the multiaddr table (multiformats/multiaddr, <c>protocols.csv</c>). Immutable; each protocol has one instance.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class MultiaddrProtocol
+internal sealed class MultiaddrProtocol
 {
     /// <summary>An IPv4 address.</summary>
     public static readonly MultiaddrProtocol Ip4 = new("ip4", 4, MultiaddrValueKind.Ip4, 4);
@@ -111,4 +108,13 @@ public sealed class MultiaddrProtocol
 
     internal static MultiaddrProtocol? Find(ReadOnlySpan<char> name) =>
         ByName.GetAlternateLookup<ReadOnlySpan<char>>().TryGetValue(name, out var protocol) ? protocol : null;
+}
+
+/// <summary>One part of a <see cref="Multiaddr"/>: a protocol and its value.</summary>
+/// <param name="Protocol">The protocol.</param>
+/// <param name="Value">The value in its text form; empty when the protocol has no value.</param>
+internal readonly record struct MultiaddrPart(MultiaddrProtocol Protocol, string Value)
+{
+    /// <summary>The text form of the part, for example <c>/tcp/4001</c>.</summary>
+    public override string ToString() => Protocol is null ? string.Empty : Protocol.HasValue ? $"/{Protocol.Name}/{Value}" : $"/{Protocol.Name}";
 }

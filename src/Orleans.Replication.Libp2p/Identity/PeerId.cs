@@ -10,7 +10,7 @@ namespace Orleans.Replication.Libp2p;
 /// <remarks>
 /// Formatted as base58btc (<c>12D3KooW…</c>). Parses base58btc and CIDv1 (<c>bafzaa…</c>). Ids are ordered by their bytes.
 /// </remarks>
-public readonly partial struct PeerId : IEquatable<PeerId>, IComparable<PeerId>, ISpanParsable<PeerId>, ISpanFormattable
+public readonly struct PeerId : IEquatable<PeerId>, IComparable<PeerId>, ISpanParsable<PeerId>, ISpanFormattable
 {
     /// <summary>A public key up to this size is stored in the peer id itself. For a longer key, the id contains its hash.</summary>
     private const int MaxInlineKeyBytes = 42;

@@ -1,9 +1,9 @@
-using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using System.Security.Cryptography;
 using Google.Protobuf;
 using NSec.Cryptography;
 using Orleans.Replication.Libp2p.Identity;
+using PublicKey = Orleans.Replication.Libp2p.Identity.PublicKey;
 
 namespace Orleans.Replication.Libp2p;
 
@@ -25,8 +25,7 @@ public sealed class PeerIdentity : IDisposable
     }
 
     /// <summary>The public key.</summary>
-    [EditorBrowsable(EditorBrowsableState.Never)]
-    public PublicKey PublicKey { get; }
+    internal PublicKey PublicKey { get; }
 
     /// <summary>The peer id of this identity.</summary>
     public PeerId PeerId => PublicKey.PeerId;
@@ -129,8 +128,7 @@ public sealed class PeerIdentity : IDisposable
 
     /// <summary>Signs data with the private key.</summary>
     /// <param name="data">The data to sign.</param>
-    [EditorBrowsable(EditorBrowsableState.Never)]
-    public byte[] Sign(ReadOnlySpan<byte> data) => SignatureAlgorithm.Ed25519.Sign(_key, data);
+    internal byte[] Sign(ReadOnlySpan<byte> data) => SignatureAlgorithm.Ed25519.Sign(_key, data);
 
     /// <summary>Exports the private key protobuf. Keep it secret.</summary>
     public byte[] ToProtobuf()

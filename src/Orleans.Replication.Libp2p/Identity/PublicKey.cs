@@ -1,13 +1,10 @@
-using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using Google.Protobuf;
-using Orleans.Replication.Libp2p.Identity;
 
-namespace Orleans.Replication.Libp2p;
+namespace Orleans.Replication.Libp2p.Identity;
 
 /// <summary>The public key of a peer. Immutable. Two keys are equal when their type and data are equal.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class PublicKey : IEquatable<PublicKey>
+internal sealed class PublicKey : IEquatable<PublicKey>
 {
     /// <summary>Maximum size of the protobuf form. An RSA key of 8,192 bits needs about 1,100 bytes.</summary>
     public const int MaxProtobufBytes = 2_048;
@@ -94,8 +91,7 @@ public sealed class PublicKey : IEquatable<PublicKey>
 }
 
 /// <summary>The types of libp2p identity keys, with their numbers on the wire (libp2p specs, peer-ids.md).</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public enum KeyType
+internal enum KeyType
 {
     /// <summary>RSA. The data is a DER SubjectPublicKeyInfo; signatures are PKCS#1 v1.5 with SHA-256.</summary>
     Rsa = 0,

@@ -1,5 +1,4 @@
 using System.Collections.Immutable;
-using System.ComponentModel;
 using System.Net;
 
 namespace Orleans.Replication.Libp2p;
@@ -55,8 +54,7 @@ public interface IConnectionGater
 }
 
 /// <summary>The connection gater does not allow this peer.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class PeerNotAllowedException : Libp2pException
+internal sealed class PeerNotAllowedException : Libp2pException
 {
     internal PeerNotAllowedException(PeerId peer)
         : base($"The connection gater does not allow peer {peer}.") => Peer = peer;

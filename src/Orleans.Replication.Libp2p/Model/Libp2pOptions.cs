@@ -1,5 +1,3 @@
-using System.ComponentModel;
-
 namespace Orleans.Replication.Libp2p;
 
 /// <summary>The options of a <see cref="Libp2pHost"/>. The host reads them once, when it is created.</summary>
@@ -285,8 +283,7 @@ public sealed record Libp2pLimits
 }
 
 /// <summary>A limit of <see cref="Libp2pLimits"/> is reached. Nothing was opened.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class ResourceLimitExceededException : Libp2pException
+internal sealed class ResourceLimitExceededException : Libp2pException
 {
     internal ResourceLimitExceededException(string limit, int value)
         : base($"The limit {limit} = {value} is reached. Close connections or streams that are not needed, or raise the limit in the options.") => Limit = limit;

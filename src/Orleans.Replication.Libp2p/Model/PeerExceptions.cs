@@ -1,10 +1,7 @@
-using System.ComponentModel;
-
 namespace Orleans.Replication.Libp2p;
 
 /// <summary>No address of the peer led to a secured connection. The inner exception contains the error of each address.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class DialFailedException : Libp2pException
+internal sealed class DialFailedException : Libp2pException
 {
     internal DialFailedException(PeerId peer, string message, Exception? innerException = null)
         : base(message, innerException) => Peer = peer;
@@ -16,8 +13,7 @@ public sealed class DialFailedException : Libp2pException
 /// <summary>
 /// The host has no connection with a peer that it keeps dialling in the background. Nothing was sent. Retry when the peer is connected again.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class PeerNotConnectedException : Libp2pException
+internal sealed class PeerNotConnectedException : Libp2pException
 {
     internal PeerNotConnectedException(PeerId peer, Exception? innerException = null)
         : base($"Peer {peer} is not connected. The host continues to dial it in the background.", innerException) => Peer = peer;
@@ -29,8 +25,7 @@ public sealed class PeerNotConnectedException : Libp2pException
 /// <summary>
 /// The peer that answered has another id than the dialled peer. With Noise, it has not learned the identity of this host. With TLS, it may have.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class PeerIdMismatchException : Libp2pException
+internal sealed class PeerIdMismatchException : Libp2pException
 {
     internal PeerIdMismatchException(PeerId expected, PeerId actual)
         : base($"Dialled peer {expected}, but the peer that answered is {actual}. Correct the address or the peer id in the configuration. If both are right, two processes use the same identity key: create a separate key for each.")

@@ -1,10 +1,7 @@
-using System.ComponentModel;
-
 namespace Orleans.Replication.Libp2p;
 
 /// <summary>The remote peer violated multistream-select 1.0, or closed the connection before a protocol was negotiated.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class NegotiationFailedException : Libp2pException
+internal sealed class NegotiationFailedException : Libp2pException
 {
     internal NegotiationFailedException(string message, Exception? innerException = null)
         : base(message, innerException)

@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.IO.Pipelines;
 using Google.Protobuf;
+using Orleans.Replication.Libp2p.Identity;
 using Orleans.Replication.Libp2p.Multiformats;
 
 namespace Orleans.Replication.Libp2p.Records;
@@ -77,7 +78,7 @@ internal static class IdentifyCodec
         if (message.HasPublicKey && !(PublicKey.TryParse(message.PublicKey.Span, out var claimed) && claimed.Equals(proven)))
             throw new Libp2pException($"Peer {proven.PeerId} sent an identify message with another key than its own.");
 
-        known ??= new PeerInformation { PublicKey = proven };
+        known ??= new PeerInformation(proven);
         var record = message.HasSignedPeerRecord ? ReadRecord(message, proven) : null;
         if (record is not null && known.PeerRecord is { } newest && newest.Sequence > record.Sequence)
             record = newest; // The newer record arrived first.

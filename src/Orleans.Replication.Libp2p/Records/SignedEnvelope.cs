@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Diagnostics.CodeAnalysis;
 using Google.Protobuf;
+using Orleans.Replication.Libp2p.Identity;
 using Orleans.Replication.Libp2p.Multiformats;
 
 namespace Orleans.Replication.Libp2p.Records;

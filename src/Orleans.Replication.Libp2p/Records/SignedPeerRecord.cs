@@ -1,9 +1,8 @@
-using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using Google.Protobuf;
-using Orleans.Replication.Libp2p.Records;
+using Orleans.Replication.Libp2p.Identity;
 
-namespace Orleans.Replication.Libp2p;
+namespace Orleans.Replication.Libp2p.Records;
 
 /// <summary>
 /// A signed record of a peer's addresses. Other peers can forward it (libp2p specs, RFC 0002 and RFC 0003). Immutable.
@@ -12,8 +11,7 @@ namespace Orleans.Replication.Libp2p;
 /// The domain and the payload type are the ones that go-libp2p and js-libp2p use (<c>libp2p-peer-record</c>, <c>03 01</c>). They differ from the RFC,
 /// whose values no implementation uses.
 /// </remarks>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class SignedPeerRecord
+internal sealed class SignedPeerRecord
 {
     /// <summary>Maximum size of an envelope: it must fit into one identify message.</summary>
     public const int MaxEnvelopeBytes = 8 * 1024;

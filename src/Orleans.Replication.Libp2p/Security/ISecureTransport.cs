@@ -1,4 +1,5 @@
 using System.IO.Pipelines;
+using Orleans.Replication.Libp2p.Identity;
 
 namespace Orleans.Replication.Libp2p.Security;
 

@@ -2,6 +2,7 @@ using System.Buffers;
 using System.Buffers.Binary;
 using System.IO.Pipelines;
 using System.Runtime.CompilerServices;
+using Orleans.Replication.Libp2p.Identity;
 using Orleans.Replication.Libp2p.Transport;
 
 namespace Orleans.Replication.Libp2p.Security;

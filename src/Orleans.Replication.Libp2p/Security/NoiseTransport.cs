@@ -4,6 +4,7 @@ using System.IO.Pipelines;
 using Google.Protobuf;
 using Microsoft.AspNetCore.Connections;
 using NSec.Cryptography;
+using PublicKey = Orleans.Replication.Libp2p.Identity.PublicKey;
 
 namespace Orleans.Replication.Libp2p.Security;
 

@@ -2,6 +2,7 @@ using System.Formats.Asn1;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using Orleans.Replication.Libp2p.Identity;
+using PublicKey = Orleans.Replication.Libp2p.Identity.PublicKey;
 
 namespace Orleans.Replication.Libp2p.Security;
 

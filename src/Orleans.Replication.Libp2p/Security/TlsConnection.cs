@@ -3,6 +3,7 @@ using System.IO.Pipelines;
 using System.Net.Security;
 using System.Runtime.CompilerServices;
 using Microsoft.AspNetCore.Connections;
+using Orleans.Replication.Libp2p.Identity;
 using Orleans.Replication.Libp2p.Transport;
 
 namespace Orleans.Replication.Libp2p.Security;

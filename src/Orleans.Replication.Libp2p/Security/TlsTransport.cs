@@ -4,6 +4,7 @@ using System.Security.Authentication;
 using System.Security.Cryptography.X509Certificates;
 using System.Text;
 using Microsoft.AspNetCore.Connections;
+using PublicKey = Orleans.Replication.Libp2p.Identity.PublicKey;
 
 namespace Orleans.Replication.Libp2p.Security;
 

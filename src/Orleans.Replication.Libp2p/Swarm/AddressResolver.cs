@@ -1,6 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
 using DnsClient;
+using Orleans.Replication.Libp2p.Addresses;
 
 namespace Orleans.Replication.Libp2p.Swarm;
 

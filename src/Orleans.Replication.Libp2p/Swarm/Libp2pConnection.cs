@@ -1,6 +1,6 @@
-using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using System.Net;
+using Orleans.Replication.Libp2p.Identity;
 using Orleans.Replication.Libp2p.Multistream;
 using Orleans.Replication.Libp2p.Records;
 using Orleans.Replication.Libp2p.Security;
@@ -60,8 +60,7 @@ public sealed class Libp2pConnection
     public PeerId RemotePeer => RemotePublicKey.PeerId;
 
     /// <summary>The public key of the remote peer.</summary>
-    [EditorBrowsable(EditorBrowsableState.Never)]
-    public PublicKey RemotePublicKey => _secured.RemotePublicKey;
+    internal PublicKey RemotePublicKey => _secured.RemotePublicKey;
 
     /// <summary>The address of the remote socket. For a relayed connection, the address of the relay, followed by <c>/p2p-circuit</c>.</summary>
     public Multiaddr RemoteAddress { get; }
@@ -190,7 +189,7 @@ public sealed class Libp2pConnection
 
     /// <summary>Keeps only the signed record of the previous information. Its sequence number shows which record is newer.</summary>
     private static PeerInformation? OnlyRecord(PeerInformation? known) =>
-        known is null ? null : new PeerInformation { PublicKey = known.PublicKey, PeerRecord = known.PeerRecord };
+        known is null ? null : new PeerInformation(known.PublicKey) { PeerRecord = known.PeerRecord };
 
     internal async Task CloseAsync(YamuxErrorCode code)
     {

@@ -1,11 +1,8 @@
-using System.ComponentModel;
-
 namespace Orleans.Replication.Libp2p;
 
 /// <summary>The connection has <see cref="YamuxOptions.MaxOutboundStreams"/> open streams. Nothing was opened.</summary>
 /// <param name="limit">The limit that is reached.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class StreamLimitExceededException(int limit) : Libp2pException(
+internal sealed class StreamLimitExceededException(int limit) : Libp2pException(
     $"The limit {nameof(YamuxOptions.MaxOutboundStreams)} = {limit} is reached. "
     + "Close connections or streams that are not needed, or raise the limit in the options.")
 {

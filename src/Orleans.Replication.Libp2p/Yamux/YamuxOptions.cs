@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Orleans.Replication.Libp2p.Yamux;
 
 namespace Orleans.Replication.Libp2p;
@@ -34,9 +33,8 @@ public sealed class YamuxOptions
     /// Maximum total growth of all windows of one connection beyond <see cref="WindowBytes"/>, in bytes. When it is reached, windows no longer grow.
     /// Default: 64 MiB.
     /// </summary>
-    /// <remarks>Setting it has no effect: a host derives it from <see cref="Libp2pLimits.MaxBufferedBytesPerConnection"/>.</remarks>
-    [EditorBrowsable(EditorBrowsableState.Never)]
-    public long MaxConnectionWindowBytes { get; set; } = 64 * 1024 * 1024;
+    /// <remarks>A host derives it from <see cref="Libp2pLimits.MaxBufferedBytesPerConnection"/>.</remarks>
+    internal long MaxConnectionWindowBytes { get; set; } = 64 * 1024 * 1024;
 
     /// <summary>
     /// Maximum body of a data frame that this side sends, 16 KiB to 64 KiB. Streams alternate after each frame, so a heartbeat waits for at most one
@@ -50,9 +48,8 @@ public sealed class YamuxOptions
     public int MaxUnsentBytes { get; set; } = 128 * 1024;
 
     /// <summary>Maximum number of open streams from the peer on one connection. Further streams are reset. Default: 1,024.</summary>
-    /// <remarks>Setting it has no effect: a host replaces it with <see cref="Libp2pLimits.MaxInboundStreamsPerConnection"/>.</remarks>
-    [EditorBrowsable(EditorBrowsableState.Never)]
-    public int MaxInboundStreams { get; set; } = 1_024;
+    /// <remarks>A host replaces it with <see cref="Libp2pLimits.MaxInboundStreamsPerConnection"/>.</remarks>
+    internal int MaxInboundStreams { get; set; } = 1_024;
 
     /// <summary>
     /// Maximum number of open streams from this side on one connection. Opening another one fails. Default: 1,024. In addition, opening waits while
@@ -94,8 +91,7 @@ public sealed class YamuxOptions
 
     /// <summary>Validates the options.</summary>
     /// <exception cref="ArgumentException">An option is invalid. The message contains the valid values.</exception>
-    [EditorBrowsable(EditorBrowsableState.Never)]
-    public void Validate()
+    internal void Validate()
     {
         Require(WindowBytes >= ProtocolWindowBytes, nameof(WindowBytes), WindowBytes, "at least 262144 (256 KiB), the protocol's initial window");
         Require(MaxWindowBytes >= WindowBytes, nameof(MaxWindowBytes), MaxWindowBytes, $"at least {nameof(WindowBytes)} ({WindowBytes})");

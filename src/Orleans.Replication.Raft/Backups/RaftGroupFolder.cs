@@ -1,12 +1,9 @@
-using System.ComponentModel;
-using Orleans.Replication.Raft.Backups;
 using Orleans.Replication.Raft.Storage;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Backups;
 
 /// <summary>Verifies and repairs the folder of a group on a stopped member. Refuses a folder that is in use.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class RaftGroupFolder
+internal static class RaftGroupFolder
 {
     /// <summary>Verifies everything in the folder: its owner, all log files and entries, the state, and the snapshots. Changes nothing.</summary>
     /// <param name="dataDirectory"><see cref="RaftNodeOptions.DataDirectory"/>.</param>
@@ -73,5 +70,4 @@ public static class RaftGroupFolder
 /// <param name="LastIndex">The last entry of the log. The group keeps all entries up to it.</param>
 /// <param name="Term">The member's new term.</param>
 /// <param name="Undecided">The number of entries at the end of the log that may not have been committed. They are kept, because they may have been acknowledged.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record RaftRecovery(string Member, string Incarnation, IReadOnlyList<string> FormerVoters, long LastIndex, long Term, long Undecided);
+internal sealed record RaftRecovery(string Member, string Incarnation, IReadOnlyList<string> FormerVoters, long LastIndex, long Term, long Undecided);

@@ -1,11 +1,7 @@
-using System.ComponentModel;
-using Orleans.Replication.Raft.Backups;
-
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Backups;
 
 /// <summary>An entry in the log of a stopped member, for display.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record RaftLogEntry
+internal sealed record RaftLogEntry
 {
     /// <summary>The entry's log index.</summary>
     public required long Index { get; init; }
@@ -39,30 +35,18 @@ public sealed record RaftLogEntry
 }
 
 /// <summary>A command in a log entry. The log contains the changes that a command made, but not its request.</summary>
-/// <param name="Kind"><c>open-session</c> for a command that opens a session; otherwise <c>apply</c>.</param>
+/// <param name="Result">
+/// <c>applied</c>, <c>version-mismatch</c>, <c>rejected</c>, <c>failed</c>, <c>open-session</c> or <c>unknown-session</c>.
+/// Only <c>applied</c> commands change records.
+/// </param>
 /// <param name="Session">The id of the command's session; 0 for a command that opens a session.</param>
 /// <param name="Sequence">The command's number in its session; a nonce for a command that opens a session.</param>
 /// <param name="Table">The table that ran the command; empty for a command that opens a session.</param>
-/// <param name="Key">The key of the first record that the command changed; empty if it changed none.</param>
-/// <param name="ExpectedVersion">Always null: the leader checks the version before the command enters the log.</param>
-/// <param name="PayloadBytes">The size of the changed values in the entry, in bytes.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record RaftLogCommand(
-    string Kind, ulong Session, ulong Sequence, string Table, ReadOnlyMemory<byte> Key, long? ExpectedVersion, int PayloadBytes)
-{
-    /// <summary>
-    /// The result: <c>applied</c>, <c>version-mismatch</c>, <c>rejected</c>, <c>failed</c>, <c>open-session</c> or
-    /// <c>unknown-session</c>. Only <c>applied</c> commands change records.
-    /// </summary>
-    internal string Result { get; init; } = Kind;
-
-    /// <summary>The records that the command changed.</summary>
-    internal IReadOnlyList<RaftLogChange> Changes { get; init; } = [];
-}
+/// <param name="Changes">The records that the command changed.</param>
+internal sealed record RaftLogCommand(string Result, ulong Session, ulong Sequence, string Table, IReadOnlyList<RaftLogChange> Changes);
 
 /// <summary>A member in a configuration entry.</summary>
 /// <param name="Id">The member's identity.</param>
 /// <param name="Address">The member's address, as written by <see cref="RaftNodeOptions.FormatEndPoint"/>.</param>
 /// <param name="Role">Whether the member votes.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record RaftLogMember(string Id, string Address, RaftMemberRole Role);
+internal sealed record RaftLogMember(string Id, string Address, RaftMemberRole Role);

@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using Orleans.Replication.Raft.Model;
 
 namespace Orleans.Replication.Raft.Consensus;
 

@@ -4,9 +4,8 @@ namespace Orleans.Replication.Raft;
 /// Submits changes of an agreed state to the group. <see cref="StateConsensus{TState}.Attach"/> creates an actor that proposes changes from any member. To allow, count or refuse
 /// changes, write a wrapper for this actor and set it with <see cref="StateConsensus{TState}.SetActor"/>.
 /// </summary>
-/// <remarks>Implement all four methods that submit a change. A missing one throws a <see cref="NotSupportedException"/>.</remarks>
 /// <typeparam name="TState">The state.</typeparam>
-public partial interface IActor<TState>
+public interface IActor<TState>
 {
     /// <summary>True while this member is the leader of the group. Every member can submit changes.</summary>
     bool IsLeader { get; }
@@ -24,21 +23,17 @@ public partial interface IActor<TState>
     /// <exception cref="OutcomeUnknownException">The time limit passed, and the change may have been written.</exception>
     /// <exception cref="UnreadableRevisionException">The change was made, but this member cannot read the new state.</exception>
     /// <exception cref="ArgumentException">The change cannot be encoded and decoded again, or it is too large. Nothing was proposed.</exception>
-    ValueTask<AgreedState<TState>> SetStateAsync(TState state, CancellationToken cancellationToken = default) =>
-        SubmitAsync(new ConsensusChange<TState>.NewState(state), cancellationToken);
+    ValueTask<AgreedState<TState>> SetStateAsync(TState state, CancellationToken cancellationToken = default);
 
     /// <summary>Applies an operation to the state. Waits until the change is committed, and applied on this member.</summary>
     /// <inheritdoc cref="SetStateAsync(TState, CancellationToken)"/>
-    ValueTask<AgreedState<TState>> CommitOpAsync(IConsensusOperation<TState> operation, CancellationToken cancellationToken = default) =>
-        SubmitAsync(new ConsensusChange<TState>.Operation(operation), cancellationToken);
+    ValueTask<AgreedState<TState>> CommitOpAsync(IConsensusOperation<TState> operation, CancellationToken cancellationToken = default);
 
     /// <summary>Makes the state of an earlier revision the newest state. An inconsistent state becomes consistent.</summary>
     /// <inheritdoc cref="SetStateAsync(TState, CancellationToken)"/>
-    ValueTask<AgreedState<TState>> RollbackAsync(long revision, CancellationToken cancellationToken = default) =>
-        SubmitAsync(new ConsensusChange<TState>.Rollback(revision), cancellationToken);
+    ValueTask<AgreedState<TState>> RollbackAsync(long revision, CancellationToken cancellationToken = default);
 
     /// <summary>Makes the given state the newest state, even if the current state is inconsistent. The state becomes consistent.</summary>
     /// <inheritdoc cref="SetStateAsync(TState, CancellationToken)"/>
-    ValueTask<AgreedState<TState>> RollbackToAsync(TState state, CancellationToken cancellationToken = default) =>
-        SubmitAsync(new ConsensusChange<TState>.RollbackTo(state), cancellationToken);
+    ValueTask<AgreedState<TState>> RollbackToAsync(TState state, CancellationToken cancellationToken = default);
 }

@@ -1,10 +1,7 @@
-using System.ComponentModel;
-
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Model;
 
 /// <summary>Notifies a caller when a record of this replica, or any record of a table, may have changed. Dispose it to stop watching.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public interface IRecordWatch : IDisposable
+internal interface IRecordWatch : IDisposable
 {
     /// <summary>
     /// Waits until the record may have changed since the watch was created, or since the last wait. Several changes may end only one wait. When the method returns, the change can

@@ -48,7 +48,7 @@ public readonly record struct StateRecord
 }
 
 /// <summary>The records of one table while a command runs. Reads return the command's own writes. All writes are stored atomically with the applied index (SAFETY 5), or none of them.</summary>
-public partial interface IStateTransaction : IStateReader
+public interface IStateTransaction : IStateReader
 {
     /// <summary>Writes a record. The record's new version is the index of the command. If a large record changes in one place only, the log contains only the difference.</summary>
     void Put(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value);

@@ -1,4 +1,5 @@
 using DotNext.Threading;
+using Orleans.Replication.Raft.Model;
 
 namespace Orleans.Replication.Raft.StateMachine;
 

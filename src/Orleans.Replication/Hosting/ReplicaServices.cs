@@ -85,14 +85,13 @@ internal static class ReplicaServices
         return services;
     }
 
-    /// <summary>Answers the tool and <see cref="IReplicationManager"/>.</summary>
+    /// <summary>Answers the tool.</summary>
     public static IServiceCollection AddAdministration(this IServiceCollection services)
     {
         services.AddSingleton<ClusterCompaction>();
         LocalBuild.AddTo(services, hasReplicas: true);
         services.AddSingleton<ISiloOverview, LocalOverview>();
         services.AddSingleton<ReplicationManager>();
-        services.AddSingleton<IReplicationManager>(provider => provider.GetRequiredService<ReplicationManager>());
         services.AddSingleton<AdminService>().AddSingleton<RpcService, OperatorGate>();
         services.AddSingleton<StopCheck>();
         return services;

@@ -66,7 +66,6 @@ internal static class StatesServiceCollectionExtensions
     {
         services.AddOptions<RaftReplicationOptions>().Configure<IServiceProvider>((options, provider) =>
             provider.GetService<IConfiguration>().BindReplication(options, hasReplicas));
-        services.AddSingleton<IConfigurationValidator, FormerOptionsValidator>();
     }
 
     /// <summary>Adds the <see cref="SettingDoubts"/>. Call it after the validator of the options is added, so that it runs later.</summary>

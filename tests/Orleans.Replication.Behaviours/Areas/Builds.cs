@@ -1,4 +1,3 @@
-#if SINCE_0_7
 using Orleans.Configuration;
 using Orleans.Storage;
 
@@ -35,4 +34,3 @@ internal static class Builds
         public T State => state.State;
     }
 }
-#endif

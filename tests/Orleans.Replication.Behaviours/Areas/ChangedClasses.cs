@@ -34,9 +34,7 @@ public static class ChangedClasses
     {
         await facts.Try("an inserted parameter", () => ReadAsAsync<Offer, Inserted>(facts, group, new(10, 3)));
         await facts.Try("an int that became a text", () => ReadAsAsync<Offer, Worded>(facts, group, new(10, 3)));
-#if SINCE_0_3
         await facts.Try("an int that became a decimal", () => ReadAsAsync<Offer, Exact>(facts, group, new(10, 3)));
-#endif
     }
 
     /// <summary>During a rollout, both classes are in use. An old caller drops a new member, as with a database.</summary>

@@ -81,13 +81,11 @@ public static class Collections
         facts.Note("a watch", await watched);
         var kept = await log.ReadAsync(0);
         facts.Note("kept with MaxItems", kept.Select(item => item.Value));
-#if SINCE_0_3
         var cursor = LogCursor.After(kept[0]);
         facts.Note("a read from a cursor", (await log.ReadFromAsync(cursor)).Select(item => item.Value));
         await log.DeleteAsync();
         await log.AppendManyAsync(Enumerable.Range(10, 8));
         await facts.Try("a cursor whose item was replaced", async () => (await log.ReadFromAsync(cursor)).Count);
-#endif
     }
 
     /// <summary>A larger record would make a log with a limit keep fewer items.</summary>

@@ -22,9 +22,7 @@ public static class Commands
         await using var cluster = await Cluster.StartAsync();
         await NoteCodesAsync(
             facts, tool, cluster, "no-such-command", "status --group missing", "state get cart/missing", "keygen --data new");
-#if SINCE_0_3
         await NoteCodesAsync(facts, tool, cluster, "can-stop silo-0", "streams");
-#endif
         facts.Note("a wrong token", (await tool.RunAsync(cluster, "status", token: "not-the-token-of-this-silo")).Code);
         await cluster.StopAsync();
         facts.Note("a silo that is down", (await tool.RunOnceAsync(cluster, "status --timeout 2s")).Code);
@@ -79,7 +77,6 @@ public static class Commands
         facts.Note("imported", await cluster.Grain<IOfferGrain>("1").Describe());
     }
 
-#if SINCE_0_3
     /// <summary>The silo whose own disk is nearly full is not needed for writes.</summary>
     [Behaviour]
     public static async Task SiloWithLowDiskGoes(Facts facts, Tool tool)
@@ -90,7 +87,6 @@ public static class Commands
         await NoteCodesAsync(facts, tool, cluster, "can-stop silo-2 --wait 2min", "members remove silo-2 --timeout 2min");
         await cluster.Group.State<int>(facts).WriteAsync(1);
     }
-#endif
 
     [Behaviour]
     public static async Task BackupAndRestore(Facts facts, Tool tool)

@@ -1,4 +1,3 @@
-#if SINCE_0_7
 using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
 using Newtonsoft.Json;
@@ -350,4 +349,3 @@ public static partial class Contracts
     private sealed class RichKeeper([PersistentState("state")] IPersistentState<Ledger> state)
         : Builds.Keeper<Ledger>(state);
 }
-#endif

@@ -1,4 +1,3 @@
-#if SINCE_0_4
 namespace Behaviours.Areas;
 
 /// <summary>What an expiry and a deletion do to grains that save at their deactivation.</summary>
@@ -70,4 +69,3 @@ public static class ExpiringStates
         }
     }
 }
-#endif

@@ -1,4 +1,3 @@
-#if SINCE_0_7
 using Orleans.Storage;
 
 namespace Behaviours.Areas;
@@ -76,4 +75,3 @@ public static class FormerNames
         [Id(0)] public string? To { get; set; }
     }
 }
-#endif

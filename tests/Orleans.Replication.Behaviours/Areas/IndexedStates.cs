@@ -1,4 +1,3 @@
-#if SINCE_0_7
 using Orleans.Storage;
 
 namespace Behaviours.Areas;
@@ -85,4 +84,3 @@ public static class IndexedStates
         public IReplicatedState<Hall> State => state;
     }
 }
-#endif

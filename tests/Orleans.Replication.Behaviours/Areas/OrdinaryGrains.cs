@@ -137,7 +137,7 @@ public static class OrdinaryGrains
         await cluster.Grain<IAccountGrain>("1").Add("coin");
         await cluster.Grain<IAlarmGrain>("1").Set("daily", TimeSpan.FromDays(1));
         var version = await cluster.Group.State<Stock>(facts).WriteAsync(new Stock(3));
-        await cluster.Get<IReplicationManager>().TakeSnapshotAsync(ReplicationGroups.Default);
+        await cluster.Get<IReplicationHost>().GetGroup(ReplicationGroups.Default).TakeSnapshotAsync();
         await Queue().EnqueueManyAsync([1, 2]);
         await Queue().DequeueAsync();
         var token = await cluster.Grain<ICartGrain>("1").FencingToken();
@@ -170,7 +170,7 @@ public static class OrdinaryGrains
         await cluster.Grain<ICartGrain>("fitting").Add(fitting);
         await cluster.Group.State<string>(facts).WriteAsync(fitting);
         facts.Note("a state below the limit", (await cluster.Group.State<string>(facts).ReadAsync()).Length);
-        await facts.Try("a group that does not exist", () => cluster.Get<IReplicationManager>().TakeSnapshotAsync("missing"));
+        await facts.Try("a group that does not exist", () => cluster.Get<IReplicationHost>().GetGroup("missing").TakeSnapshotAsync());
 
         static async Task StartAndStopAsync(string setting) =>
             await (await Cluster.StartAsync(settings: [setting])).DisposeAsync();

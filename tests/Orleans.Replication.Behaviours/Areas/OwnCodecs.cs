@@ -1,4 +1,3 @@
-#if SINCE_0_7
 using System.Buffers;
 using Orleans.Serialization.Buffers;
 using Orleans.Serialization.Cloning;
@@ -104,4 +103,3 @@ public static class OwnCodecs
         public Picture DeepCopy(Picture? input, CopyContext context) => input!;
     }
 }
-#endif

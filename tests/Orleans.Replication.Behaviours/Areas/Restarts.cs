@@ -72,8 +72,7 @@ public static class Restarts
             {
                 if (HasVote(services))
                     return;
-                var manager = services.GetRequiredService<IReplicationManager>();
-                await facts.Try("the promotion", () => manager.PromoteMemberAsync(ReplicationGroups.Default, IdOf(services), token));
+                await facts.Try("the promotion", () => GroupOf(services).PromoteAsync(IdOf(services), token));
             }),
             ["Voters=1", "MaxVoters=3", "ReplaceDeadVoters=false"],
             silos: 2);
@@ -95,10 +94,10 @@ public static class Restarts
 
         async Task LeaveAsync(string who, int silo)
         {
-            var manager = cluster.Silos[silo].GetRequiredService<IReplicationManager>();
+            var group = GroupOf(cluster.Silos[silo]);
             cluster.Silos[silo].GetRequiredService<IHostApplicationLifetime>().StopApplication();
             var id = IdOf(cluster.Silos[silo]);
-            await facts.Try($"{who} removes itself", () => manager.RemoveMemberAsync(ReplicationGroups.Default, id));
+            await facts.Try($"{who} removes itself", () => group.RemoveAsync(id));
             facts.Note($"the stop of {who} is prompt", await StopAsync(cluster, silo));
         }
     }
@@ -189,6 +188,8 @@ public static class Restarts
 
     private static string IdOf(IServiceProvider silo) => silo.GetRequiredService<IReplicationHost>().PeerId;
 
-    private static RaftGroupStatus StatusOf(IServiceProvider silo) =>
-        silo.GetRequiredService<IReplicationManager>().GetStatus(ReplicationGroups.Default);
+    private static RaftGroupStatus StatusOf(IServiceProvider silo) => GroupOf(silo).GetStatus();
+
+    private static RaftGroup GroupOf(IServiceProvider silo) =>
+        silo.GetRequiredService<IReplicationHost>().GetGroup(ReplicationGroups.Default);
 }

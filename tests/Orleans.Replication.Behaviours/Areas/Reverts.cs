@@ -1,4 +1,3 @@
-#if SINCE_0_6
 using System.Text.Json.Nodes;
 
 namespace Behaviours.Areas;
@@ -60,4 +59,3 @@ public static class Reverts
         }
     }
 }
-#endif

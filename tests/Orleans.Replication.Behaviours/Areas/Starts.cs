@@ -16,7 +16,6 @@ public static class Starts
         await facts.Try("as single silos", () => RunTwoAsync(silo => silo.UseRaftClustering()));
     }
 
-#if SINCE_0_5
     [Behaviour]
     public static async Task TokensOfOperators(Facts facts, Tool tool)
     {
@@ -32,7 +31,6 @@ public static class Starts
 
         async Task<bool> ReadsAsync(string token) => (await tool.RunAsync(cluster, "state list", token)).Code == 0;
     }
-#endif
 
     /// <returns>The items in the cart of each host.</returns>
     private static async Task<string[][]> RunTwoAsync(Func<ISiloBuilder, ISiloBuilder> useClustering)

@@ -1,4 +1,3 @@
-#if SINCE_0_7
 using Orleans.Storage;
 
 namespace Behaviours.Areas;
@@ -108,4 +107,3 @@ public static class StateObjects
     [GenerateSerializer]
     public sealed record PagedChapter(string Text, int Pages, int Number, object? Extra);
 }
-#endif

@@ -34,7 +34,6 @@ public static class States
         facts.Note("these have written", (await state.ReadVersionedAsync()).Version != before.Version);
         await facts.Try("no operation", () => state.ApplyAsync<int>(null!).AsTask());
         facts.Note("the context has the grain", await state.ApplyAsync(new WhoseState()) == facts.Grain);
-#if SINCE_0_3
         try
         {
             await state.ApplyAsync(new Change(-9));
@@ -45,7 +44,6 @@ public static class States
             facts.Note("caused by a base type, by another type",
                 (rejection.IsCausedBy<SystemException>(), rejection.IsCausedBy<IOException>()));
         }
-#endif
     }
 
     [Behaviour]

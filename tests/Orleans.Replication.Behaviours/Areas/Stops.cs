@@ -51,5 +51,5 @@ public static class Stops
     }
 
     private static bool HasVote(IServiceProvider silo) =>
-        $"{silo.GetRequiredService<IReplicationManager>().GetStatus(ReplicationGroups.Default).Role}" is "Follower" or "Leader";
+        $"{silo.GetRequiredService<IReplicationHost>().GetGroup(ReplicationGroups.Default).GetStatus().Role}" is "Follower" or "Leader";
 }

@@ -25,9 +25,7 @@ public sealed class Cluster : IAsyncDisposable
 
     public static readonly TimeSpan CallTimeout = TimeSpan.FromMinutes(3);
 
-    /// <summary>After a pause of a thread, a silo of 0.3.0 can take itself for removed. That cancels its start.</summary>
-    private static readonly int MaxStarts =
-        typeof(IReplicationManager).Assembly.GetName().Version < new Version(0, 4) ? 6 : 2;
+    private const int MaxStarts = 2;
 
     /// <summary>A start needs much processor time. Too many at once would starve the silos that run.</summary>
     private static readonly SemaphoreSlim Starts = new(4);
@@ -137,7 +135,7 @@ public sealed class Cluster : IAsyncDisposable
         var (index, quietLooks) = (0L, 0);
         return Wait.For("the group is quiet", () =>
         {
-            var now = Get<IReplicationManager>().GetStatus(ReplicationGroups.Default).CommitIndex;
+            var now = Get<IReplicationHost>().GetGroup(ReplicationGroups.Default).GetStatus().CommitIndex;
             (index, quietLooks) = (now, now == index ? quietLooks + 1 : 0);
             return quietLooks == 30;
         });

@@ -14,8 +14,4 @@ internal sealed class BlobTable : IReplicatedTable
         state.Put(context.Key, context.Payload.Span);
         return CommandOutcome.Ok();
     }
-
-    public void Reset()
-    {
-    }
 }

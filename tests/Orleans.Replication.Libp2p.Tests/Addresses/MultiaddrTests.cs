@@ -1,5 +1,6 @@
 using System.Net;
 using CsCheck;
+using Orleans.Replication.Libp2p.Identity;
 using Orleans.Replication.Libp2p.Tests.Support;
 
 namespace Orleans.Replication.Libp2p.Tests.Addresses;

@@ -11,7 +11,7 @@ public sealed class Libp2pLayerTests
         typeof(Libp2pHost).Assembly,
         "Errors", "Multiformats", "Identity", "Addresses", "Yamux", "Model", "Records", "Diagnostics",
         "Transport", "Security", "Multistream", "Swarm", "Protocols", "Relay",
-        Root, "Connections", "Hosting", "Compatibility");
+        Root, "Connections", "Hosting");
 
     [Fact]
     public void Each_folder_is_a_layer() => AssertOnly(Layers.FoldersWithoutLayer());
@@ -19,8 +19,7 @@ public sealed class Libp2pLayerTests
     [Fact]
     public void Code_uses_no_higher_layer() => AssertOnly(
         Layers.UpwardReferences(),
-        "IConnectionGater -> Libp2pConnection", // Public: the options contain the gater, and it judges finished connections.
-        "Libp2pHost -> StreamHandler"); // An overload of the first release. It is a part of Libp2pHost, in the folder Compatibility.
+        "IConnectionGater -> Libp2pConnection"); // Public: the options contain the gater, and it judges finished connections.
 
     [Fact]
     public void Using_lines_name_no_higher_layer() => AssertOnly(Layers.UpwardUsings());
@@ -28,5 +27,12 @@ public sealed class Libp2pLayerTests
     [Fact]
     public void Internal_types_have_the_namespace_of_their_folder() => AssertOnly(
         Layers.FilesInWrongNamespace(),
-        "Yamux/YamuxExceptions.cs"); // Orleans sends the full names of exceptions to other silos, which may run an earlier release.
+        // Orleans sends the full names of exceptions to other silos, which may run an earlier release.
+        "Identity/IdentityFileException.cs",
+        "Model/IConnectionGater.cs",
+        "Model/Libp2pOptions.cs",
+        "Model/PeerExceptions.cs",
+        "Multistream/NegotiationExceptions.cs",
+        "Yamux/StreamLimitExceededException.cs",
+        "Yamux/YamuxExceptions.cs");
 }

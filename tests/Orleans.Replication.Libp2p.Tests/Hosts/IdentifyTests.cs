@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using Orleans.Replication.Libp2p.Records;
 using Orleans.Replication.Libp2p.Tests.Support;
 
 namespace Orleans.Replication.Libp2p.Tests.Hosts;

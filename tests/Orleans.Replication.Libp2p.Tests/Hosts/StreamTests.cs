@@ -26,6 +26,19 @@ public sealed class StreamTests
     }
 
     [Fact]
+    public async Task A_stream_above_the_limit_of_outbound_streams_is_refused()
+    {
+        await using var server = await TestHost.StartEchoAsync();
+        await using var client = await TestHost.StartAsync(options => options.Yamux.MaxOutboundStreams = 1);
+        client.Knows(server);
+        await using var first = await client.NewStreamAsync(server.PeerId, TestHost.Echo);
+
+        var error = await Assert.ThrowsAnyAsync<Libp2pException>(async () => await client.NewStreamAsync(server.PeerId, TestHost.Echo));
+
+        Assert.Equal(1, Assert.IsType<StreamLimitExceededException>(error).Limit);
+    }
+
+    [Fact]
     public async Task A_hundred_streams_share_one_connection()
     {
         await using var server = await TestHost.StartEchoAsync();

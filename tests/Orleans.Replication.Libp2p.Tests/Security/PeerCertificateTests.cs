@@ -2,8 +2,10 @@ using System.Formats.Asn1;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using CsCheck;
+using Orleans.Replication.Libp2p.Identity;
 using Orleans.Replication.Libp2p.Security;
 using Orleans.Replication.Libp2p.Tests.Support;
+using PublicKey = Orleans.Replication.Libp2p.Identity.PublicKey;
 
 namespace Orleans.Replication.Libp2p.Tests.Security;
 

@@ -20,8 +20,6 @@ public sealed class ToolTests(OperatedSilo fixture) : IClassFixture<OperatedSilo
         Assert.Equal("default", group.GetProperty("name").GetString());
         Assert.Equal("leader", group.GetProperty("role").GetString());
         Assert.Equal(fixture.Silo.PeerId, group.GetProperty("leader").GetString());
-        Assert.Equal(1, group.GetProperty("operationsVersion").GetInt32());
-        Assert.Equal(1, group.GetProperty("declaredOperationsVersion").GetInt32());
 
         var table = (await ToolRun.StartAsync(["status", .. Remote])).Done().Output;
         Assert.Contains(fixture.Silo.PeerId, table, StringComparison.Ordinal);
@@ -167,7 +165,6 @@ public sealed class ToolTests(OperatedSilo fixture) : IClassFixture<OperatedSilo
         var entries = (await ToolRun.StartAsync("log", "dump", "--data", fixture.Data, "--json")).Done().Output.TrimEnd().Split('\n')
             .Select(line => JsonDocument.Parse(line).RootElement).ToList();
         Assert.Contains(entries.SelectMany(entry => entry.GetProperty("commands").EnumerateArray()), command => command.GetProperty("table").GetString() == "states");
-        Assert.All(entries.SelectMany(entry => entry.GetProperty("commands").EnumerateArray()), HasTheFieldsOfTheFirstRelease);
 
         var refused = await ToolRun.StartAsync("restore", backup, "--data", fixture.Data, "--voters", fixture.Address);
         Assert.Equal(1, refused.ExitCode);
@@ -224,15 +221,5 @@ public sealed class ToolTests(OperatedSilo fixture) : IClassFixture<OperatedSilo
     {
         using var reader = new StreamReader(new FileStream(fixture["silo.log"], FileMode.Open, FileAccess.Read, FileShare.ReadWrite));
         return await reader.ReadToEndAsync(Cancelled);
-    }
-
-    private static void HasTheFieldsOfTheFirstRelease(JsonElement command)
-    {
-        var changes = command.GetProperty("changes").EnumerateArray().ToList();
-        var (key, hex) = changes is [var first, ..] ? (first.GetProperty("key").GetString(), first.GetProperty("keyHex").GetString()!) : ("", "");
-        Assert.Equal((key, hex), (command.GetProperty("key").GetString(), command.GetProperty("keyHex").GetString()));
-        Assert.Equal(hex.Length / 2, command.GetProperty("keyBytes").GetInt32());
-        Assert.Equal(changes.Sum(change => change.GetProperty("bytes").GetInt32()), command.GetProperty("payloadBytes").GetInt32());
-        Assert.Equal(JsonValueKind.Null, command.GetProperty("expectedVersion").ValueKind);
     }
 }

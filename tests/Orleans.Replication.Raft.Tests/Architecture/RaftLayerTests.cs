@@ -10,8 +10,8 @@ public sealed class RaftLayerTests
         typeof(RaftNode).Assembly,
         "Messages", "Runtime", "Model", "Time", "Diagnostics", "Rules", "Storage", "Log", "Wire", "StateMachine", "Snapshots",
         "Engine",
-        "Membership", "Reads", "Proposals", "Versions", "Upkeep", "Upgrade/Format1", "Backups", "Upgrade", "Adapter", "Replica", "Serving",
-        PackageLayers.Root, "Consensus", "Compatibility");
+        "Membership", "Reads", "Proposals", "Versions", "Upkeep", "Upgrade/Format1", "Backups", "Upgrade", "Adapter", "Replica",
+        "Serving", PackageLayers.Root, "Consensus");
 
     [Fact]
     public void Each_folder_is_a_layer() => AssertOnly(Layers.FoldersWithoutLayer());

@@ -1,4 +1,5 @@
 using System.Text;
+using Orleans.Replication.Raft.Backups;
 using Orleans.Replication.Raft.Tests.Cluster;
 
 namespace Orleans.Replication.Raft.Tests.Backups;
@@ -77,7 +78,7 @@ public sealed class FolderTests
         Assert.All(entries, entry => Assert.Null(entry.Problem));
         Assert.All(entries, entry => Assert.True(entry.Committed));
         var commands = entries.SelectMany(entry => entry.Commands).ToList();
-        Assert.Equal("open-session", commands[0].Kind);
+        Assert.Equal("open-session", commands[0].Result);
 
         // On a busy machine, a command may be repeated. Then only the first one changes something.
         var effective = commands.Where(command => command.Changes.Count > 0).ToList();

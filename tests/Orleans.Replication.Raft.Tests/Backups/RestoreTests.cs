@@ -1,3 +1,4 @@
+using Orleans.Replication.Raft.Backups;
 using Orleans.Replication.Raft.Tests.Cluster;
 
 namespace Orleans.Replication.Raft.Tests.Backups;

@@ -1,4 +1,5 @@
 using System.Security.Cryptography;
+using Orleans.Replication.Raft.Backups;
 using Orleans.Replication.Raft.Tests.Backups;
 using Orleans.Replication.Raft.Tests.Cluster;
 

@@ -4,37 +4,27 @@ using JsonSerializer = System.Text.Json.JsonSerializer;
 
 namespace Orleans.Replication.Recipes.Tests.Compatibility;
 
-/// <summary>Grants and work items of the first release, which have no <c>Lease</c>, in programs and in stored states.</summary>
+/// <summary>Grants and work items of the first release, which have no <c>Lease</c>, in stored states.</summary>
 public sealed class RecordsWithoutLeaseTests
 {
     private static readonly DateTimeOffset Noon = new(2030, 1, 1, 12, 0, 0, TimeSpan.Zero);
     private static readonly DateTimeOffset End = Noon.AddMinutes(5);
     private static readonly TimeSpan Minute = TimeSpan.FromMinutes(1);
-    private static readonly LockGrant Grant = new(Owner: "owner", Token: 7, ExpiresAt: End);
-    private static readonly WorkItem Item = new("a", "payload", WorkStatus.Claimed, Noon, 2, 1, "worker", 7, End, "outcome");
+    private static readonly LockGrant Grant = new(Owner: "owner", Token: 7, ExpiresAt: End, Lease: TimeSpan.Zero);
+    private static readonly WorkItem Item = new("a", "payload", WorkStatus.Claimed, Noon, 2, 1, "worker", 7, End, "outcome", TimeSpan.Zero);
 
     [Fact]
-    public void The_records_deconstruct_without_the_lease()
+    public void JSON_without_the_lease_is_read()
     {
-        var (owner, token, expiresAt) = Grant;
-        var (id, payload, status, dueAt, maxAttempts, attempts, worker, claim, leaseUntil, outcome) = Item;
+        Read(Grant);
+        Read(Item);
 
-        Assert.Equal(("owner", 7, End), (owner, token, expiresAt));
-        Assert.Equal(
-            ("a", "payload", WorkStatus.Claimed, Noon, 2, 1, "worker", 7, End, "outcome"),
-            (id, payload, status, dueAt, maxAttempts, attempts, worker, claim, leaseUntil, outcome));
-    }
-
-    [Fact]
-    public void JSON_serializers_still_find_a_constructor()
-    {
-        RoundTrip(Grant with { Lease = Minute });
-        RoundTrip(Item with { Lease = Minute });
-
-        static void RoundTrip<T>(T value)
+        static void Read<T>(T value)
         {
-            Assert.Equal(value, JsonSerializer.Deserialize<T>(JsonSerializer.Serialize(value)));
-            Assert.Equal(value, JsonConvert.DeserializeObject<T>(JsonConvert.SerializeObject(value)));
+            var stored = JsonSerializer.SerializeToNode(value)!.AsObject();
+            Assert.True(stored.Remove("Lease"));
+            Assert.Equal(value, JsonSerializer.Deserialize<T>(stored.ToJsonString()));
+            Assert.Equal(value, JsonConvert.DeserializeObject<T>(stored.ToJsonString()));
         }
     }
 

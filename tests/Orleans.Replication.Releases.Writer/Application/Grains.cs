@@ -47,10 +47,12 @@ public sealed class OwnTable : IReplicatedTable
         state.Put(context.Key, [.. before.Span, .. context.Payload.Span]);
         return CommandOutcome.Ok();
     }
+#if BEFORE_0_8
 
     public void Reset()
     {
     }
+#endif
 }
 
 public interface INoteGrain : IGrainWithStringKey

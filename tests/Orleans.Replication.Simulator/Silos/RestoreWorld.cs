@@ -1,3 +1,4 @@
+using Orleans.Replication.Raft.Backups;
 using Orleans.Replication.Raft.Storage;
 
 namespace Orleans.Replication.Simulator.Silos;

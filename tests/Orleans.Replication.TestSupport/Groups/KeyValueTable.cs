@@ -45,7 +45,7 @@ internal sealed class KeyValueTable : IReplicatedTable
 
     public void Reset() => Resets++;
 
-    // Without this method, the table would be reset after every change (ReloadedTable).
+    // A table with Reset must have this method.
     public void Changed(in RecordChange change)
     {
     }

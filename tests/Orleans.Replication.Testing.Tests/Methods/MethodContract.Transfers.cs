@@ -139,7 +139,7 @@ public sealed class PassGate(bool isOpen) : IReplicatedOperation<Gate, bool>, ID
 public sealed class ShowContexts : IReplicatedOperation<Gate, string[]>, IDictionaryOperation<int, int, string[]>
 {
     public static string Show(OperationContext context = default) =>
-        $"{context.Index} {context.Timestamp:O} {context.GrainId} {context.Seed} {context.Version}";
+        $"{context.Index} {context.Timestamp:O} {context.GrainId}";
 
     public OperationResult<Gate, string[]> Apply(Gate state, in OperationContext context) => (state, All(context));
 

@@ -21,7 +21,7 @@ public sealed class SiloLayerTests
         "Cluster/Backups", "Cluster/Migrations", "Cluster/Backups/Schedule", "Cluster/Moves", "Cluster/Leaving",
         "Cluster/Administration",
         "ProviderSupport", "Jobs", "Data", "Providers/*",
-        "Hosting/Health", "Hosting", "Compatibility");
+        "Hosting/Health", "Hosting");
 
     [Fact]
     public void Each_folder_is_a_layer() => AssertOnly(Layers.FoldersWithoutLayer());

@@ -14,7 +14,7 @@ using Orleans.Storage;
 
 namespace Orleans.Replication.Tests.Compatibility;
 
-/// <summary>The calls that add providers, in the forms of every release. An ambiguous call would fail the build.</summary>
+/// <summary>The calls that add providers, in all their forms. An ambiguous call would fail the build.</summary>
 public sealed class OverloadTests
 {
     private static readonly Dictionary<string, Action<ISiloBuilder>> Forms = new()
@@ -49,18 +49,6 @@ public sealed class OverloadTests
             .AddRaftLogConsistencyProvider("n", o => o.Bind(Section)).AddRaftLogConsistencyProviderAsDefault(o => o.Bind(Section))
             .AddRaftTransactionalStateStorage("n", o => o.Bind(Section)).AddRaftTransactionalStateStorageAsDefault(o => o.Bind(Section))
             .UseRaftReminderService(o => o.Bind(Section)),
-        ["static calls"] = silo =>
-        {
-            RaftGrainStorageSiloBuilderExtensions.AddRaftGrainStorage(silo, "n", o => o.Group = "g");
-            RaftGrainStorageSiloBuilderExtensions.AddRaftGrainStorageAsDefault(silo, o => o.Bind(Section));
-            RaftGrainDirectorySiloBuilderExtensions.AddRaftGrainDirectory(silo, "n", o => o.Bind(Section));
-            RaftGrainDirectorySiloBuilderExtensions.UseRaftGrainDirectoryAsDefault(silo, o => o.Group = "g");
-            RaftLogConsistencySiloBuilderExtensions.AddRaftLogConsistencyProvider(silo, "n", o => o.Group = "g");
-            RaftLogConsistencySiloBuilderExtensions.AddRaftLogConsistencyProviderAsDefault(silo, o => o.Bind(Section));
-            RaftTransactionalStateSiloBuilderExtensions.AddRaftTransactionalStateStorage(silo, "n", o => o.Bind(Section));
-            RaftTransactionalStateSiloBuilderExtensions.AddRaftTransactionalStateStorageAsDefault(silo, o => o.Group = "g");
-            RaftReminderSiloBuilderExtensions.UseRaftReminderService(builder: silo, configureOptions: o => o.Group = "g");
-        },
     };
 
     public static TheoryData<string> FormNames => [.. Forms.Keys];
@@ -101,11 +89,10 @@ public sealed class OverloadTests
         var configured = false;
         using var host = Build(silo =>
         {
-            RaftClusteringSiloBuilderExtensions.UseRaftClustering(RaftReplicationSiloBuilderExtensions.AddRaftReplication(silo),
-                o => o.Bind(Section));
-            RaftStreamsSiloBuilderExtensions.AddRaftStreams(silo, "a", o => o.Bind(Section), _ => configured = true);
+            silo.AddRaftReplication().UseRaftClustering(o => o.Bind(Section));
+            silo.AddRaftStreams("a", o => o.Bind(Section), _ => configured = true);
             silo.AddRaftStreams("b", o => o.Configure(options => options.Queues = 7)).AddRaftStreams("c", o => o.Queues = 8);
-            RaftReplicationHealthChecksBuilderExtensions.AddRaftReplicationHealthChecks(silo.Services.AddHealthChecks(), HealthStatus.Degraded);
+            silo.Services.AddHealthChecks().AddRaftReplicationHealthChecks(HealthStatus.Degraded);
         });
 
         Assert.Equal("g", Get<RaftClusteringOptions>(host.Services).Group);
@@ -126,9 +113,9 @@ public sealed class OverloadTests
             client.UseRaftClustering("a").UseRaftClustering(o => o.Seeds.Add("b")).UseRaftClustering(_ => { })
                 .UseRaftClustering(o => o.Configure(options => options.Seeds.Add("c")))
                 .AddRaftStreams("a", o => o.Bind(Section)).AddRaftStreams("b", null).AddRaftStreams("c", _ => { });
-            RaftClusteringClientBuilderExtensions.UseRaftClustering(client, "d", "e");
-            RaftStreamsClientBuilderExtensions.AddRaftStreams(client, "d", o => o.Bind(Section));
-            RaftReplicationClientBuilderExtensions.AddRaftReplication(client, o => o.ClusterId = "cluster");
+            client.UseRaftClustering("d", "e");
+            client.AddRaftStreams("d", o => o.Bind(Section));
+            client.AddRaftReplication(o => o.ClusterId = "cluster");
         });
         using var services = builder.Services.BuildServiceProvider();
 

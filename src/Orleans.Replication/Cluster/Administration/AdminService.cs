@@ -287,7 +287,6 @@ internal sealed partial class AdminService(
         Quarantine = status.Quarantine ?? string.Empty,
         WaitsFor = status.WaitsFor ?? string.Empty,
         Divergence = status.Divergence ?? string.Empty,
-        OperationsVersion = options.Value.OperationsVersion,
         Clock = status.Clock ?? string.Empty,
         FailedTasks = status.FailedTasks ?? string.Empty,
         DiskAlarm = status.DiskAlarm ?? string.Empty,

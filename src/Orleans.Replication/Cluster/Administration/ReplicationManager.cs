@@ -7,7 +7,7 @@ namespace Orleans.Replication.Cluster.Administration;
 /// Operations for administrators of the groups on this silo, by the name of a group and with addresses as text. Throws a <see cref="ReplicationException"/> instead of a
 /// <see cref="RaftException"/>, except a <see cref="MembershipChangeException"/>.
 /// </summary>
-internal class ReplicationManager(IReplicationHost host) : IReplicationManager
+internal class ReplicationManager(IReplicationHost host)
 {
     public virtual RaftGroupStatus GetStatus(string group) => host.GetGroup(group).GetStatus();
 

@@ -63,7 +63,6 @@ internal sealed partial class AccessClient : IAsyncDisposable
     private readonly ConcurrentDictionary<string, RemoteSession> _sessions = new(StringComparer.Ordinal);
     private readonly ConcurrentDictionary<string, RemoteWrites> _writes = new(StringComparer.Ordinal);
     private readonly ConcurrentDictionary<string, Func<bool>> _isHere = new(StringComparer.Ordinal);
-    private volatile int _operationsVersion = 1;
 
     /// <summary>Creates the client of a process without replicas, with a transport of its own.</summary>
     public AccessClient(
@@ -290,9 +289,6 @@ internal sealed partial class AccessClient : IAsyncDisposable
     /// <summary>Sets the silos that have a replica of a group. The next request goes to one of them first.</summary>
     public void Follow(string group, IEnumerable<string> addresses) => MembersOf(group).Learn(addresses);
 
-    /// <summary>The highest <see cref="RaftReplicationOptions.OperationsVersion"/> that a silo has reported; 1 at first.</summary>
-    public int OperationsVersion => _operationsVersion;
-
     /// <summary>The incarnation of a group, as reported by the first silo that answered; null before the first answer.</summary>
     public string? IncarnationOf(string group) => _incarnations.GetValueOrDefault(group);
 
@@ -303,11 +299,9 @@ internal sealed partial class AccessClient : IAsyncDisposable
             _incarnations[group] = incarnation;
     }
 
-    /// <summary>Stores the incarnation of the group and the operations version, if the response contains them.</summary>
+    /// <summary>Stores the incarnation of the group, if the response contains it.</summary>
     public void Learn(string group, AccessResponse response)
     {
-        if (response.OperationsVersion > _operationsVersion)
-            _operationsVersion = response.OperationsVersion;
         if (response.HasIncarnation)
             _incarnations.TryAdd(group, response.Incarnation);
     }

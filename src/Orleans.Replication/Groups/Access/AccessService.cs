@@ -123,8 +123,6 @@ internal sealed class AccessService(
             // Callers of release 0.8.0 use these features only after a silo has reported them.
             response.OffersSessions = true;
             response.TakesBatches = true;
-            if (options.Value.OperationsVersion > 1)
-                response.OperationsVersion = options.Value.OperationsVersion;
             if (request.TellMembers)
             {
                 var serving = status.Members.Where(member => member.Id == host.PeerId || spares?.Contains(member.Id) != true);

@@ -3,6 +3,7 @@ using Orleans.Replication.Groups.Messages;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Model;
 
 namespace Orleans.Replication.Groups.Access;
 

@@ -18,10 +18,7 @@ internal static class Rejection
     /// </summary>
     private const byte Thrown = 1;
 
-    /// <summary>
-    /// The leader does not know the operation. The type name is the type of the operation. For an operation with a
-    /// <see cref="SinceVersionAttribute"/>, its version and the leader's follow. A reader may ignore them.
-    /// </summary>
+    /// <summary>The leader does not know the operation. The type name is that of the operation. Further fields are ignored.</summary>
     private const byte Unknown = 2;
 
     /// <summary>The leader cannot read the state as the type that the operation needs.</summary>
@@ -52,8 +49,6 @@ internal static class Rejection
 
     public static byte[] Encode(Exception error) => error switch
     {
-        OperationNotYetAvailableException { RequiredVersion: > 0 } early =>
-            Begin(Unknown, early.Operation, early.Reason).Int64(early.RequiredVersion).Int64(early.VersionInForce).ToArray(),
         OperationNotYetAvailableException early => Encode(Unknown, early.Operation, early.Reason),
         LayoutNeededException => Encode(LayoutNeeded, "of another build", error.Message),
         UnreadableStateException => Encode(Unreadable, string.Empty, error.Message),
@@ -71,7 +66,6 @@ internal static class Rejection
             return kind switch
             {
                 Thrown => new OperationRejectedException(message, type) { ErrorTypes = ReadTypes(ref reader) },
-                Unknown when !reader.IsEnd => new OperationNotYetAvailableException(type, (int)reader.Int64(), (int)reader.Int64()),
                 Unknown or LayoutNeeded => new OperationNotYetAvailableException(type, message),
                 Unreadable => new ReplicationConfigurationException(message),
                 Full => new CollectionFullException(message),

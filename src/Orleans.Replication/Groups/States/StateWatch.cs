@@ -1,6 +1,7 @@
 using System.Runtime.CompilerServices;
 using Orleans.Replication.Model;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Model;
 
 namespace Orleans.Replication.Groups.States;
 

@@ -91,7 +91,6 @@ internal sealed partial class SameSettings(
         yield return (nameof(options.AutoAdmit), options.AutoAdmit);
         yield return (nameof(options.MaxMembers), options.MaxMembers);
         yield return (nameof(options.ReplaceDeadVoters), options.ReplaceDeadVoters);
-        yield return (nameof(options.OperationsVersion), options.OperationsVersion);
         yield return (nameof(options.Groups), string.Join(',', options.Groups.Order(StringComparer.Ordinal)));
         var sets = options.Shards;
         yield return (nameof(options.Shards), string.Join(',', sets.Keys.Order(StringComparer.Ordinal)));

@@ -27,9 +27,6 @@ internal sealed class ConnectionPolicy
     private readonly List<Unauthenticated> _unauthenticated = [];
     private readonly HashSet<string> _authenticated = [];
 
-    /// <summary>A subset of <see cref="_authenticated"/>.</summary>
-    private readonly HashSet<string> _usingAccess = [];
-
     /// <summary>Begins to watch the connections of a transport.</summary>
     /// <param name="transport">The transport.</param>
     /// <param name="isMember">Returns whether a peer is a member, or a former member, which learns here that it was removed.</param>
@@ -50,26 +47,6 @@ internal sealed class ConnectionPolicy
         {
             lock (_lock)
                 return _authenticated.Count;
-        }
-    }
-
-    /// <summary>The number of <see cref="Authenticated"/> peers that have used the access service.</summary>
-    public int UsingAccess
-    {
-        get
-        {
-            lock (_lock)
-                return _usingAccess.Count;
-        }
-    }
-
-    /// <summary>Counts a peer in <see cref="UsingAccess"/> until it disconnects.</summary>
-    public void NoteAccess(string peerId)
-    {
-        lock (_lock)
-        {
-            if (_authenticated.Contains(peerId))
-                _usingAccess.Add(peerId);
         }
     }
 
@@ -127,7 +104,6 @@ internal sealed class ConnectionPolicy
         lock (_lock)
         {
             _authenticated.Remove(peerId);
-            _usingAccess.Remove(peerId);
             if (_unauthenticated.FindIndex(other => other.PeerId == peerId) is >= 0 and var index)
                 Remove(index);
         }

@@ -107,7 +107,7 @@ internal sealed class RpcEndpoint<TRequest, TResponse>(RpcService<TRequest, TRes
             if (service.Callers.Members)
                 host.RequireRight(service.Callers, peer, hello);
             host.NotePreviousSecret(service.Callers, peer, hello);
-            host.Count(TResponse.Service, service.KindOf(request), peer);
+            host.Count(TResponse.Service, service.KindOf(request));
             call = new RpcCall<TResponse>(peer, hello.Group, group, SendPartAsync, stream)
             {
                 Speaks = Raft.Model.ClusterVersions.Of(hello.Speaks),
@@ -143,9 +143,7 @@ internal sealed class RpcEndpoint<TRequest, TResponse>(RpcService<TRequest, TRes
 
         if (!RpcFailures.IsExpected(error))
             host.LogFailed(error, peer, TResponse.Service);
-        var failure = RpcFailures.Describe(error, call.MayHaveChanged);
-        host.CountFailure(TResponse.Service, failure.Kind);
-        return failure;
+        return RpcFailures.Describe(error, call.MayHaveChanged);
     }
 
     private bool HasRoomInLog()

@@ -19,7 +19,6 @@ internal sealed partial class RpcHost : IDisposable
     private readonly Counter<long> _refused;
     private readonly Counter<long> _previous;
     private readonly ConcurrentDictionary<string, long> _previousLoggedAt = new();
-    private readonly FormerMetrics _former;
     private readonly string _self;
 
     /// <summary>Makes a host, and offers all services on the transport, which starts afterwards.</summary>
@@ -46,7 +45,6 @@ internal sealed partial class RpcHost : IDisposable
             "orleans.replication.rpc.previous_secret", "{request}", "Requests with the previous value of a secret, by 'option'.");
         _meter.CreateObservableUpDownCounter(
             "orleans.replication.rpc.connections", () => Connections.Authenticated, "{connection}", "Connections of authenticated clients, tools, and silos that are not members.");
-        _former = new FormerMetrics(_meter, Connections);
         foreach (var service in services)
             service.Register(this, transport);
     }
@@ -128,21 +126,11 @@ internal sealed partial class RpcHost : IDisposable
     }
 
     /// <summary>Counts an admitted request.</summary>
-    public void Count(string service, string kind, string peer)
-    {
-        _requests.Add(1, new("service", service), new("kind", kind));
-        _former.Count(service, kind, peer);
-    }
+    public void Count(string service, string kind) => _requests.Add(1, new("service", service), new("kind", kind));
 
     /// <summary>Counts a refused request.</summary>
-    public void CountRefusal(string service, FailureKind reason)
-    {
+    public void CountRefusal(string service, FailureKind reason) =>
         _refused.Add(1, new("service", service), new("reason", reason.ToString()));
-        _former.CountRefusal(service, reason);
-    }
-
-    /// <summary>Counts an admitted request that failed.</summary>
-    public void CountFailure(string service, FailureKind reason) => _former.CountFailure(service, reason);
 
     [LoggerMessage(Message = "A request of peer {Peer} to service '{Service}' was refused: {Reason} "
         + "Further refusals for the same reason are only counted.")]

@@ -1,8 +1,5 @@
 using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Options;
-using Orleans.Configuration;
 using Orleans.Replication.Groups;
-using Orleans.Replication.Groups.Access;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.ReadLeases;
 using Orleans.Replication.Groups.States;
@@ -29,11 +26,6 @@ internal sealed class ReplicationGroup(string name, IServiceProvider services) :
 
     /// <inheritdoc/>
     public string Name => name;
-
-    /// <inheritdoc/>
-    public int OperationsVersion => services.GetService<AccessClient>()?.OperationsVersion ?? Options.OperationsVersion;
-
-    private RaftReplicationOptions Options => services.GetRequiredService<IOptions<RaftReplicationOptions>>().Value;
 
     private KnownSets Sets => field ??= services.GetRequiredService<KnownSets>();
 

@@ -29,7 +29,7 @@ public sealed class SiloRemovalTests
         Assert.Equal(MembershipChangeRefusal.LastVoter, refusal.Reason);
         Assert.Empty(cluster.Map.Leaving);
 
-        await stays.Services.GetRequiredService<IReplicationManager>().RemoveMemberAsync(ReplicationGroups.Default, id, Cancelled);
+        await stays.Group.RemoveAsync(id, Cancelled);
 
         Assert.Equal(2, ShardSilos.ShardsOn(stays).Count(shard => shard.GetStatus().Members is [var only] && only.Id != id));
         await Wait.UntilAsync("the removed silo stops its application", () => Task.FromResult(stopping.IsCancellationRequested));

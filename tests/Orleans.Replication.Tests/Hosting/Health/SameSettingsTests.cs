@@ -16,7 +16,7 @@ public sealed class SameSettingsTests
         await using var cluster = await TestSilos.CreateAsync(2, silo =>
         {
             var isOdd = Interlocked.Increment(ref started) == 2;
-            silo.AddRaftReplication(options => options.OperationsVersion = isOdd ? 2 : 1)
+            silo.AddRaftReplication(options => options.MaxMembers = isOdd ? 8 : 9)
                 .AddRaftGrainStorage("PubSubStore")
                 .AddRaftStreams("changes", options => options.Queues = isOdd ? 2 : 1);
         });
@@ -28,7 +28,7 @@ public sealed class SameSettingsTests
         Assert.Null(check.Problem);
         check.Compare(TimeProvider.System.GetTimestamp() + (long)(SameSettings.Patience.TotalSeconds * TimeProvider.System.TimestampFrequency));
         var problem = check.Problem;
-        Assert.Contains("OperationsVersion is '", problem, StringComparison.Ordinal);
+        Assert.Contains("MaxMembers is '", problem, StringComparison.Ordinal);
         Assert.Contains("Streaming:changes:Queues is '", problem, StringComparison.Ordinal);
         Assert.DoesNotContain("AutoAdmit", problem, StringComparison.Ordinal);
     }

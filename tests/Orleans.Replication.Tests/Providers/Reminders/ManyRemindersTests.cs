@@ -69,9 +69,5 @@ public sealed class ManyRemindersTests
                 state.Put(ReminderStateTable.Key(Service, Grain(row), "r"), record);
             return CommandOutcome.Ok();
         }
-
-        public void Reset()
-        {
-        }
     }
 }
