@@ -5,7 +5,7 @@
 # Then marks the public API of the commit as shipped, removes the accepted differences of behaviours, and raises the
 # package version. Commit the result.
 # FORMAT is the data format of the release. Default: that of the release before it.
-# For a commit that is listed already, only its data and API are stored again. Needs the ports 31001 to 31009, and redis-server.
+# For a commit that is listed already, only its data is stored again. Needs the ports 31001 to 31009, and redis-server.
 # The tests need a clock that is later than the one here: a silo declares only older incarnations of itself dead.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
@@ -44,8 +44,7 @@ tool="$(ls "$release"/source/src/Orleans.Replication.Cli/bin/Release/*/orleans-r
 dotnet "$work/out/Orleans.Replication.Releases.Tests.dll" "$format" "$tool" "$work/data.tar.gz"
 archive="tests/Orleans.Replication.Releases.Tests/Stored/$commit.tar.gz"
 mv "$work/data.tar.gz" "$archive"
-build/compat/store-api.sh "$commit" "$release"
-echo "Wrote $archive and build/compat/$commit.api.tar.gz."
+echo "Wrote $archive."
 
 # The samples of this checkout must read the states of the release's samples.
 for contracts in $(git ls-tree -r --name-only "$commit" samples | grep '/StateContracts\.txt$'); do

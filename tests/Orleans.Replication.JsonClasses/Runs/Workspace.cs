@@ -11,8 +11,12 @@ internal sealed record Job(Build Writer, Build? Reader = null)
 {
     public static readonly Job[] Writes = [.. Enum.GetValues<Build>().Select(writer => new Job(writer))];
 
+    /// <summary>No silo of 0.5.0 meets a new record. Plain Orleans does, after a migration out.</summary>
     public static readonly Job[] Reads =
-        [.. Writes.SelectMany(write => Enum.GetValues<Build>().Select(reader => write with { Reader = reader }))];
+    [
+        .. Writes.SelectMany(write => Enum.GetValues<Build>().Select(reader => write with { Reader = reader }))
+            .Where(pair => pair is not { Writer: Build.Current, Reader: Build.Frozen }),
+    ];
 
     /// <summary>True if the result does not depend on this checkout.</summary>
     public bool IsEarlier => Writer != Build.Current && Reader != Build.Current;

@@ -10,10 +10,9 @@ internal sealed record Rule(string Violation, Job Promised, params Job[] Earlier
     [
         ForRecordsOf(Build.Plain, "A record of 0.4.0 is read worse than by a release"),
         ForRecordsOf(Build.Frozen, "A record of 0.5.0 is read worse than by a release"),
-        ForRecordsOf(Build.Current, "A new record is read worse than by a release"),
+        new("A new record is read worse than by plain Orleans", Own(Build.Current), new Job(Build.Current, Build.Plain)),
         new("The round trip is worse than in a release", Own(Build.Current), Own(Build.Plain), Own(Build.Frozen)),
         new("Plain Orleans reads a new record worse than its own", new(Build.Current, Build.Plain), Own(Build.Plain)),
-        new("0.5.0 reads a new record worse than its own", new(Build.Current, Build.Frozen), Own(Build.Frozen)),
     ];
 
     private static Job Own(Build build) => new(build, build);

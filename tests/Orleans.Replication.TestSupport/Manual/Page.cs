@@ -5,7 +5,8 @@ namespace Orleans.Replication.Docs.Tests;
 /// <summary>A Markdown file of the repository.</summary>
 internal sealed partial record Page(string Path, string[] Lines)
 {
-    public static string Root { get; } = FindRoot();
+    /// <summary>The checkout, or the copy of a release that build/compat.sh names.</summary>
+    public static string Root { get; } = Environment.GetEnvironmentVariable("MANUAL_ROOT") ?? FindRoot();
 
     /// <summary>All Markdown files: the root, <c>docs</c>, and the READMEs of packages, samples and tests.</summary>
     public static IReadOnlyList<Page> All { get; } = [.. Directory.EnumerateFiles(Root, "*.md", new EnumerationOptions { RecurseSubdirectories = true })
