@@ -13,7 +13,7 @@ updates:
       # Each version of the consensus engine is checked against docs/internals/safety.md by hand.
       - dependency-name: DotNext.Net.Cluster
   - package-ecosystem: npm
-    directory: /tests/Orleans.Replication.Libp2p.Tests/Interop/js
+    directory: /tests/Libraries/Orleans.Replication.Libp2p.Tests/Interop/js
     schedule:
       interval: monthly
   - package-ecosystem: github-actions

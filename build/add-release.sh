@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Adds a release to the tests and to build/releases.txt.
 #   build/add-release.sh COMMIT [FORMAT]
-# Builds the commit, and lets that build write the data that tests/Orleans.Replication.Releases.Tests opens from then on.
+# Builds the commit, and lets that build write the data that tests/Releases/Orleans.Replication.Releases.Tests opens from then on.
 # Then marks the public API of the commit as shipped, removes the accepted differences of behaviours, and raises the
 # package version. Commit the result.
 # FORMAT is the data format of the release. Default: that of the release before it.
@@ -9,7 +9,7 @@
 # The tests need a clock that is later than the one here: a silo declares only older incarnations of itself dead.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
-source build/environment.sh
+source build/support/environment.sh
 export LC_ALL=C
 
 refuse() { echo "$1 Nothing was changed." >&2; exit "${2:-1}"; }
@@ -32,23 +32,23 @@ else
   git diff --quiet "$commit" -- 'src/*/PublicAPI.*.txt' || refuse "The public API has changed since $commit. Run this on a checkout of it."
 fi
 
-release="$(build/build-release.sh "$commit" --pack)"
+release="$(build/compat/build-release.sh "$commit" --pack)"
 work="$(mktemp -d)"
 trap 'rm -rf "$work"' EXIT
-cp -R tests/Orleans.Replication.Releases.Writer/{Writer.csproj,*.cs,Application} "$work"
+cp -R tests/Releases/Orleans.Replication.Releases.Writer/{Writer.csproj,*.cs,Application} "$work"
 orleans="$(sed -n 's|.*"Microsoft.Orleans.Server" Version="\([^"]*\)".*|\1|p' "$release/source/Directory.Packages.props")"
 dotnet build "$work/Writer.csproj" --configuration Release --verbosity quiet --output "$work/out" -p:DataFormat="$format" \
   -p:ReleaseVersion="0.0.0-r$commit" -p:ReleaseNumber="$version" -p:OrleansVersion="$orleans" \
   -p:RestoreAdditionalProjectSources="$release/feed"
 tool="$(ls "$release"/source/src/Orleans.Replication.Cli/bin/Release/*/orleans-replication.dll)"
 dotnet "$work/out/Orleans.Replication.Releases.Tests.dll" "$format" "$tool" "$work/data.tar.gz"
-archive="tests/Orleans.Replication.Releases.Tests/Stored/$commit.tar.gz"
+archive="tests/Releases/Orleans.Replication.Releases.Tests/Stored/$commit.tar.gz"
 mv "$work/data.tar.gz" "$archive"
 echo "Wrote $archive."
 
 # The samples of this checkout must read the states of the release's samples.
 for contracts in $(git ls-tree -r --name-only "$commit" samples | grep '/StateContracts\.txt$'); do
-  stored="tests/Orleans.Replication.Samples.Tests/Stored/$commit/$(basename "$(dirname "$contracts")").txt"
+  stored="tests/Manual/Orleans.Replication.Samples.Tests/Stored/$commit/$(basename "$(dirname "$contracts")").txt"
   mkdir -p "$(dirname "$stored")"
   git show "$commit:$contracts" > "$stored"
 done

@@ -119,7 +119,7 @@ case "$command" in
     command=storage
     ;;
   transports)
-    peer="$root/tests/Orleans.Replication.Libp2p.Tests/Interop/js"
+    peer="$root/tests/Libraries/Orleans.Replication.Libp2p.Tests/Interop/js"
     if command -v npm > /dev/null && [ ! -d "$peer/node_modules" ]; then
       npm ci --ignore-scripts --no-audit --no-fund --prefix "$peer" >&2
     fi

@@ -6,7 +6,7 @@
 # 1. The unchanged samples and template of the release are built against the packages. Bank and Consensus run to their
 #    end, and the tests of the template pass.
 # 2. The C# code in the manual of the release compiles.
-# 3. tests/Orleans.Replication.Behaviours is built against the packages of the release and against these. Both must
+# 3. tests/Releases/Orleans.Replication.Behaviours is built against the packages of the release and against these. Both must
 #    print the same. build/compat/COMMIT.behaviours lists the accepted differences, each with a quote of the changelog.
 #    ONLY="Events Health" runs only the behaviours with such a name. The outputs stay in artifacts/behaviours.
 # 4. The behaviours of this build are compared with build/compat/COMMIT.output, which the release has printed.
@@ -14,7 +14,7 @@
 # The last line is "N passed, N failed". The exit code is 1 after a failure, and 3 if this clone lacks the release.
 set -uo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
-source build/environment.sh
+source build/support/environment.sh
 
 root="$PWD"
 work="$(mktemp -d)"
@@ -124,24 +124,24 @@ test_template() {
 
 compile_manual() {
   local name=Orleans.Replication.Docs.Tests
-  unpack "$work/manual" && dotnet build "tests/$name" --configuration Release --verbosity quiet || return
-  MANUAL_ROOT="$work/manual" dotnet "tests/$name/bin/Release/net10.0/$name.dll" -noColor -class "$name.SampleTests"
+  unpack "$work/manual" && dotnet build "tests/Manual/$name" --configuration Release --verbosity quiet || return
+  MANUAL_ROOT="$work/manual" dotnet "tests/Manual/$name/bin/Release/net10.0/$name.dll" -noColor -class "$name.SampleTests"
 }
 
 # run_behaviours SIDE: the commit of the release, or "checkout".
 run_behaviours() {
   local name=Orleans.Replication.Behaviours copy="$work/behaviours-$1" feed="$work/feed" sources="$root" release
   if [ "$1" != checkout ]; then
-    release="$(build/build-release.sh "$1" --pack)" || return
+    release="$(build/compat/build-release.sh "$1" --pack)" || return
     feed="$release/feed" sources="$release/source"
   fi
-  mkdir "$copy" && tar -c --exclude bin --exclude obj global.json Directory.*.props build/Tests.props "tests/$name" \
+  mkdir "$copy" && tar -c --exclude bin --exclude obj global.json Directory.*.props build/Tests.props "tests/Releases/$name" \
     tests/Orleans.Replication.TestSupport/Startup | tar -x -C "$copy" && cd "$copy" || return
-  use_packages "$feed" . && build_against "$feed" "tests/$name" || return
+  use_packages "$feed" . && build_against "$feed" "tests/Releases/$name" || return
   # The exit code 1 means that a behaviour has failed, and the comparison reports that. A release has rare faults that can
   # no longer be corrected, so it gets a second run. The checkout does not.
   for _ in 1 2; do
-    TMPDIR="$copy" dotnet "tests/$name"/bin/Release/*/"$name.dll" "$sources"/src/Orleans.Replication.Cli/bin/Release/*/orleans-replication.dll \
+    TMPDIR="$copy" dotnet "tests/Releases/$name"/bin/Release/*/"$name.dll" "$sources"/src/Orleans.Replication.Cli/bin/Release/*/orleans-replication.dll \
       ${ONLY:-} > "$outputs/$1.txt" && return
     [ $? -eq 1 ] || return
     [ "$1" != checkout ] || return 0
@@ -170,8 +170,8 @@ compare_behaviours() {
 
 compare_with_stored() {
   local name=Orleans.Replication.Behaviours
-  dotnet build "tests/$name" --configuration Release --verbosity quiet --no-restore --no-dependencies || return
-  TMPDIR="$work" dotnet "tests/$name/bin/Release/net10.0/$name.dll" \
+  dotnet build "tests/Releases/$name" --configuration Release --verbosity quiet --no-restore --no-dependencies || return
+  TMPDIR="$work" dotnet "tests/Releases/$name/bin/Release/net10.0/$name.dll" \
     src/Orleans.Replication.Cli/bin/Release/net10.0/orleans-replication.dll > "$work/facts" 2> "$work/facts.log"
   [ $? -le 1 ] || { tail -n 40 "$work/facts.log"; return 1; }
   build/compat/compare-behaviours.sh "build/compat/$last.output" "$work/facts" "build/compat/$last.behaviours" "$last_version" && return

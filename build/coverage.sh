@@ -7,7 +7,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 export DOTNET_CLI_UI_LANGUAGE=en DOTNET_NOLOGO=1 DOTNET_CLI_TELEMETRY_OPTOUT=1
 
 [ $# -gt 0 ] || set -- --only application --seed 1 --seeds 60
-project=tests/Orleans.Replication.Simulator
+project=tests/Faults/Orleans.Replication.Simulator
 output="$(dotnet build "$project" --configuration Release --verbosity quiet 2>&1 && dotnet tool restore 2>&1)" ||
   { echo "$output"; exit 2; }
 

@@ -3,7 +3,7 @@
 #   build/docs.sh [--no-build] [--serve]      (--serve shows it at http://localhost:8080)
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
-source build/environment.sh
+source build/support/environment.sh
 
 build=yes serve=no
 for argument in "$@"; do
@@ -15,7 +15,7 @@ for argument in "$@"; do
 done
 
 # This project references all packages, so its output has them with their dependencies.
-project=tests/Orleans.Replication.Docs.Tests
+project=tests/Manual/Orleans.Replication.Docs.Tests
 [ "$build" = no ] || dotnet build "$project" --configuration Release --nologo --verbosity quiet
 dotnet tool restore > /dev/null
 

@@ -4,7 +4,7 @@
 # It needs curl and chromium, and the ports of the template: 4001 to 4003, 5080 to 5083, 11111 to 11113, 30000 to 30003.
 set -euo pipefail
 root="$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)"
-source "$root/build/environment.sh"
+source "$root/build/support/environment.sh"
 command -v chromium > /dev/null || { echo "Chromium is not installed."; exit 77; }
 
 work="$(mktemp -d)"

@@ -5,7 +5,7 @@
 # Each test prints one line of JSON with its figures. The exit code is 0 only when the tests passed.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
-source build/environment.sh
+source build/support/environment.sh
 
-NEMESIS_EARLIER="${1:-}" dotnet run --configuration Release --project tests/Orleans.Replication.Nemesis -- \
+NEMESIS_EARLIER="${1:-}" dotnet run --configuration Release --project tests/Faults/Orleans.Replication.Nemesis -- \
   -namespace Orleans.Replication.Nemesis.Versions -failSkips -noColor

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Checks the model in tests/model with Spin, and then each of its deliberate breaks (tests/model/README.md).
+# Checks the model in tests/Faults/model with Spin, and then each of its deliberate breaks (tests/Faults/model/README.md).
 #   build/model.sh [--large]      (--large: also three terms with two entries, which needs 1 GB of memory)
 # Needs spin and a C compiler. The last line is "N passed, N failed".
 # Exit codes: 0 each search had the expected result, 1 one had not, 3 a program is missing.
@@ -14,7 +14,7 @@ done
 
 work="$(mktemp -d)"
 trap 'rm -rf "$work"' EXIT
-cp tests/model/offers.pml "$work"
+cp tests/Faults/model/offers.pml "$work"
 cd "$work" || exit
 passed=0
 failed=0

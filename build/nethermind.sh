@@ -7,7 +7,7 @@
 # The exit code is 77 when the library cannot be restored.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
-source build/environment.sh
+source build/support/environment.sh
 
 case "${1:-}" in
   probe) ;;

@@ -2,7 +2,7 @@
 # Packs all packages into artifacts/packages. Removes their earlier copies from the cache of NuGet, which would be used otherwise: the version number stays the same.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-source build/environment.sh
+source build/support/environment.sh
 
 # One solution builds each project once, and several at a time.
 mkdir -p artifacts

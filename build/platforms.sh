@@ -9,7 +9,7 @@
 # with only a loopback network, and leaves no process behind. The last line is "N passed, N failed".
 set -uo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
-source build/environment.sh
+source build/support/environment.sh
 source build/platforms/install.sh
 
 builds=yes
@@ -45,13 +45,13 @@ check() {
 check_windows() {
   local wine=(sh -c 'wineserver --persistent && "$@"' sh)
   check "demonstration under Wine" "${wine[@]}" wine dotnet "$(program samples/Bank)"
-  check "held files under Wine" "${wine[@]}" wine dotnet "$(program tests/Orleans.Replication.Raft.Tests)" -noColor -class '*.HeldFileTests'
-  check "locks under Wine" "${wine[@]}" wine dotnet "$(program tests/Orleans.Replication.Raft.Tests)" -noColor \
+  check "held files under Wine" "${wine[@]}" wine dotnet "$(program tests/Libraries/Orleans.Replication.Raft.Tests)" -noColor -class '*.HeldFileTests'
+  check "locks under Wine" "${wine[@]}" wine dotnet "$(program tests/Libraries/Orleans.Replication.Raft.Tests)" -noColor \
     -class '*.LockIdentityTests' -trait- System=Linux
 
   # Wine's services must start first. Otherwise they inherit the pipes of a silo, and its test waits for them.
   check "restarts under Wine" "${wine[@]}" sh -c 'wine wineboot > /dev/null 2>&1 && "$@"' sh \
-    env NEMESIS_LAUNCHER=wine dotnet "$(program tests/Orleans.Replication.Nemesis)" -noColor -class '*.FormerProcessTests'
+    env NEMESIS_LAUNCHER=wine dotnet "$(program tests/Faults/Orleans.Replication.Nemesis)" -noColor -class '*.FormerProcessTests'
   check "drill under Wine" "${wine[@]}" build/platforms/drill.sh windows "$silo" "$tool"
 }
 
@@ -60,7 +60,7 @@ check_arm64() { check "restart on arm64" build/platforms/drill.sh arm64 "$silo" 
 check_kubernetes() { check "Kubernetes" build/platforms/kubernetes.sh; }
 
 check_backups() {
-  check "backups" dotnet "$(program tests/Orleans.Replication.Tests)" -noColor -failSkips \
+  check "backups" dotnet "$(program tests/Libraries/Orleans.Replication.Tests)" -noColor -failSkips \
     -class '*.S3BackupTests' -class '*.AzureBackupTests' -class '*.AzureMoveTests'
 }
 

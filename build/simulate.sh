@@ -7,6 +7,6 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 export DOTNET_CLI_UI_LANGUAGE=en DOTNET_NOLOGO=1 DOTNET_CLI_TELEMETRY_OPTOUT=1
 
-project=tests/Orleans.Replication.Simulator
+project=tests/Faults/Orleans.Replication.Simulator
 output="$(dotnet build "$project" --configuration Release --verbosity quiet 2>&1)" || { echo "$output"; exit 2; }
 exec dotnet "$project/bin/Release/net10.0/Orleans.Replication.Simulator.dll" "$@"

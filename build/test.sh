@@ -8,8 +8,8 @@
 # The last line of the output is "N passed, N failed" or "N passed, N failed, N skipped". The exit code is 0 only when nothing failed.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
-source build/environment.sh
-source build/parts.sh
+source build/support/environment.sh
+source build/support/parts.sh
 
 usage() {
   sed -n '3s/^# */usage: /p' build/test.sh >&2
@@ -46,7 +46,7 @@ install_javascript_peers() {
   fi
   while IFS= read -r manifest; do
     npm ci --no-audit --no-fund --prefix "$(dirname "$manifest")"
-  done < <(find "${projects[@]/#/tests/}" \( -name node_modules -o -name bin -o -name obj \) -prune -o -name package.json -print)
+  done < <(find $(for name in "${projects[@]}"; do folder_of "$name"; done) \( -name node_modules -o -name bin -o -name obj \) -prune -o -name package.json -print)
 }
 
 # Builds only what is run. The quick tests need neither the samples nor the packages.
@@ -54,7 +54,7 @@ build_projects() {
   local name listed="" everything=yes built=("${projects[@]}" Orleans.Replication.Simulator)
   [ "${parts[0]}" != quick ] || everything=no
   for name in "${built[@]}"; do
-    listed="$listed,\"tests/$name/$name.csproj\""
+    listed="$listed,\"$(folder_of "$name")/$name.csproj\""
   done
   mkdir -p artifacts
   echo "{\"solution\":{\"path\":\"../Orleans.Replication.slnx\",\"projects\":[${listed#,}]}}" > artifacts/tests.slnf
@@ -75,7 +75,7 @@ run() {
   set -- "$@" "${filter[@]}"
   [ "$part" = quick ] || set -- "$@" --report-xunit-trx --report-xunit-trx-filename "$name.trx"
   # A run in which no test ends for ten minutes is stopped, and names the tests that did not end.
-  timed "  $project" dotnet test --test-modules "tests/$project/bin/$configuration/net10.0/$project.dll" --no-ansi --no-progress "$@" \
+  timed "  $project" dotnet test --test-modules "$(folder_of "$project")/bin/$configuration/net10.0/$project.dll" --no-ansi --no-progress "$@" \
     --hangdump --hangdump-type None --hangdump-timeout 10m --results-directory "$logs/$name.results" > "$logs/$name" 2>&1 || status=$?
   # The exit code 8 means that no test ran. Not every project has long tests.
   [[ "$status" -ne 8 || "$part" != long* ]] || status=0
@@ -93,7 +93,7 @@ simulate() {
   # At the lowest priority, the few scenarios of a quick run would hardly advance on a busy machine.
   [ "$part" = gate ] || niceness=0 options=(--workers 1 --only DeposedLeaders)
   timed "  scenarios of the simulator (background)" \
-    nice -n "$niceness" dotnet "tests/Orleans.Replication.Simulator/bin/$configuration/net10.0/Orleans.Replication.Simulator.dll" \
+    nice -n "$niceness" dotnet "tests/Faults/Orleans.Replication.Simulator/bin/$configuration/net10.0/Orleans.Replication.Simulator.dll" \
     --scenarios --keep-going "${options[@]}" > "$log.output" 2>&1 || status=$?
   printf '\n== Orleans.Replication.Simulator\n%s\n' "$(cat "$log.output")"
   if [ "$status" -eq 3 ]; then
@@ -132,7 +132,7 @@ for part in "${parts[@]}"; do
     # Load cannot change the result of a scenario. So they use the processor time that the tests leave.
     quick | medium | gate) simulate & ;;
     *)
-      timed "  precompiling" build/precompile.sh {src,samples,tests}/{*,*/*}/bin/"$configuration"/net10.0 ||
+      timed "  precompiling" build/support/precompile.sh {src,samples,tests,tests/Releases}/{*,*/*}/bin/"$configuration"/net10.0 ||
         echo "Not all libraries are precompiled, so the tests take longer."
       ;;
   esac

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Compares two outputs of tests/Orleans.Replication.Behaviours. build/compat.sh calls it.
+# Compares two outputs of tests/Releases/Orleans.Replication.Behaviours. build/compat.sh calls it.
 #   build/compat/compare-behaviours.sh OLD NEW ACCEPTED VERSION [CHANGELOG]
 # OLD is the output of the release VERSION. ACCEPTED need not exist. An entry in it quotes the changelog, above that
 # version's heading, and has the lines that only OLD (-) or only NEW (+) prints. An empty line ends it:

@@ -67,5 +67,5 @@ install_kubernetes() {
 
 install_backups() {
   apt_install iproute2
-  build/install-tools.sh
+  build/support/install-tools.sh
 }

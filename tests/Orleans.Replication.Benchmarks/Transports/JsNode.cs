@@ -20,7 +20,7 @@ internal sealed class JsNode : IAsyncDisposable
     {
         for (var folder = new DirectoryInfo(AppContext.BaseDirectory); folder is not null; folder = folder.Parent)
         {
-            var candidate = Path.Combine(folder.FullName, "tests", "Orleans.Replication.Libp2p.Tests", "Interop", "js");
+            var candidate = Path.Combine(folder.FullName, "tests", "Libraries", "Orleans.Replication.Libp2p.Tests", "Interop", "js");
             if (Directory.Exists(Path.Combine(candidate, "node_modules")))
                 return candidate;
         }

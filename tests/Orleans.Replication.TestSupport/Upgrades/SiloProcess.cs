@@ -4,7 +4,7 @@ using System.Globalization;
 
 namespace Orleans.Replication.Tests.Upgrades;
 
-/// <summary>A silo of tests/Orleans.Replication.Upgrades as a process of its own, asked over its standard input and output. It ends with its input, so also with this process.</summary>
+/// <summary>A silo of tests/Releases/Orleans.Replication.Upgrades as a process of its own, asked over its standard input and output. It ends with its input, so also with this process.</summary>
 internal sealed class SiloProcess : IAsyncDisposable
 {
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(180);
@@ -20,7 +20,7 @@ internal sealed class SiloProcess : IAsyncDisposable
     {
         var tests = Path.GetFullPath("../../..", AppContext.BaseDirectory);
         var output = Path.GetRelativePath(tests, AppContext.BaseDirectory);
-        var program = Path.Combine(tests, "..", "Orleans.Replication.Upgrades", $"V{release}", output, "UpgradeSilo.dll");
+        var program = Path.Combine(tests, "../../Releases", "Orleans.Replication.Upgrades", $"V{release}", output, "UpgradeSilo.dll");
         Release = release;
         _process = Process.Start(new ProcessStartInfo("dotnet", [program, .. arguments])
         {
