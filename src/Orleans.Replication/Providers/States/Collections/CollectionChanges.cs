@@ -84,7 +84,7 @@ internal sealed class CollectionChanges(OperationRunner runner)
         }
     }
 
-    private CommandOutcome ChangeLog(StoredLog log, ref FieldReader change, in OperationContext context)
+    private static CommandOutcome ChangeLog(StoredLog log, ref FieldReader change, in OperationContext context)
     {
         var (kind, answer) = ((CollectionRequest)change.Byte(), new FieldWriter());
         switch (kind)

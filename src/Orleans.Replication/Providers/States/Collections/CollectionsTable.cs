@@ -87,7 +87,7 @@ internal sealed class CollectionsTable(OperationRunner operations, JournalFeed f
 
     protected override CommandOutcome Apply(in StateCommand command, in CommandContext context, IStateTransaction state)
     {
-        var outcome = _changes.Run(context.Key, command.Body, operations.PlaceOf(context.Key, context), state);
+        var outcome = _changes.Run(context.Key, command.Body, OperationRunner.PlaceOf(context.Key, context), state);
         return outcome.Note.IsEmpty ? outcome with { Note = command.Origin.ToArray() } : outcome;
     }
 
