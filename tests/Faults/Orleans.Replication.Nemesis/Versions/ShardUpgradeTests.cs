@@ -40,7 +40,7 @@ public sealed class ShardUpgradeTests(ITestOutputHelper output)
         await cluster.WaitUntilSettledAsync(Cancelled);
         var writes = new UniqueWrites("full stop", _pauses);
         await WriteSomeAsync(cluster, writes);
-        var first = cluster.Silos.First();
+        var first = cluster.Silos[0];
 
         await first.StopAsync(Cancelled);
         first.Program = ShardedSilos.CurrentBuild;
@@ -95,7 +95,7 @@ public sealed class ShardUpgradeTests(ITestOutputHelper output)
         if (foundedBy != EarlierBuild.Last)
         {
             await RestartAllAsync(cluster, earlier.Silo);
-            Assert.Equal(ClusterVersions.Unstated, (await ReadVersionAsync(cluster, cluster.Silos.First())).Current);
+            Assert.Equal(ClusterVersions.Unstated, (await ReadVersionAsync(cluster, cluster.Silos[0])).Current);
         }
 
         _pauses.Begin("all earlier");
