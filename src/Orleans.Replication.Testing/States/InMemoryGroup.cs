@@ -45,6 +45,8 @@ internal sealed class InMemoryGroup : IGroupClient, IOtherTables
 
     public bool HasLeader => true;
 
+    public bool TakesBatches => false;
+
     public string? Fault => null;
 
     public string? Incarnation => null;

@@ -30,6 +30,9 @@ internal interface IGroupClient
     /// <summary>How many commands a caller that collects its writes should have under way.</summary>
     int Depth => 1;
 
+    /// <summary>False for the group in memory of the test package, which runs each operation at once.</summary>
+    bool TakesBatches => true;
+
     /// <summary>The time limit of <see cref="ProposeAsync"/>. Never throws.</summary>
     TimeSpan WriteTimeout => TimeSpan.MaxValue;
 
