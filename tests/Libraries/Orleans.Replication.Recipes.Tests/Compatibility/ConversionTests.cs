@@ -37,14 +37,14 @@ public sealed class ConversionTests(StrictSilos silos)
     public async Task An_interrupted_conversion_stays_readable_and_continues_where_it_was()
     {
         await State.WriteAsync(Map(600));
-        _group.Fail = transaction => transaction == 4 ? new ReplicationOutcomeUnknownException("Lost.") : null;
+        _group.Fail = transaction => transaction == 5 ? new ReplicationOutcomeUnknownException("Lost.") : null;
         await Assert.ThrowsAsync<ReplicationOutcomeUnknownException>(() => SetAsync(Activate(), "lost"));
         var next = Activate();
         Assert.Equal(600, await next.ReadAsync(ReadConsistency.Stale, state => state.Values.Count, _ => new(-1)));
 
         await SetAsync(next, "new");
 
-        Assert.Equal((601, 7), (await next.Items.CountAsync(), _group.Transactions));
+        Assert.Equal((601, 9), (await next.Items.CountAsync(), _group.Transactions));
     }
 
     [Theory]
@@ -64,12 +64,12 @@ public sealed class ConversionTests(StrictSilos silos)
         Assert.Equal([.. Map(count).Values.Keys, "later", "next"], (await reader.Items.GetRangeAsync()).Items.Select(item => item.Key));
     }
 
-    /// <summary>The transactions are the freeze, two copies and the mark.</summary>
+    /// <summary>The first transaction finds the whole state. Then come the freeze, two copies and the mark.</summary>
     [Theory]
-    [InlineData(1)]
     [InlineData(2)]
     [InlineData(3)]
     [InlineData(4)]
+    [InlineData(5)]
     public async Task A_step_that_is_committed_but_not_answered_loses_nothing(int step)
     {
         await State.WriteAsync(Map(300));
@@ -87,10 +87,10 @@ public sealed class ConversionTests(StrictSilos silos)
     public async Task On_a_full_disk_the_state_becomes_whole_again_and_is_converted_later()
     {
         await State.WriteAsync(Map(600));
-        _group.Fail = transaction => transaction == 3 ? new ReplicationDiskFullException("Full.") : null;
+        _group.Fail = transaction => transaction == 4 ? new ReplicationDiskFullException("Full.") : null;
         var map = Activate();
 
-        await map.ApplyAsync(new RemoveFromMap<string>("0"), _ => throw new InvalidOperationException("It is not converted."));
+        await map.ApplyAsync(new RemoveFromMap<string>("0"), items => items.ApplyAsync(new RemoveMapItem<string>("0")));
         Assert.Equal((599, 0), (State.Value.Values.Count, await map.Items.CountAsync()));
         await SetAsync(map, "new");
 

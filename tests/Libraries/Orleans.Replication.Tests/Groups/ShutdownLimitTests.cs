@@ -29,7 +29,8 @@ public sealed class ShutdownLimitTests
         await Assert.ThrowsAsync<TimeoutException>(() => directory.Unregister(Address));
 
         // Having waited once in vain, it does not wait again.
-        Assert.True(directory.Unregister(Address).IsFaulted);
+        var second = await Assert.ThrowsAsync<TimeoutException>(() => directory.Unregister(Address));
+        Assert.Contains("does not wait again", second.Message, StringComparison.Ordinal);
     }
 
     [Fact]

@@ -126,7 +126,8 @@ internal sealed class CatalogSilos : IAsyncDisposable
     private void Configure(ISiloBuilder silo)
     {
         var (service, group, grainClass, configure) = (Service, Group, GrainClass, Options);
-        silo.Services.AddReplicatedTable(ReplicationGroups.Default, (_, _) => new CatalogRefusal(this));
+        if (!MayHaveCatalog)
+            silo.Services.AddReplicatedTable(ReplicationGroups.Default, (_, _) => new CatalogRefusal(this));
         silo.Services.AddHealthChecks().AddRaftReplicationHealthChecks();
         silo.Configure<ClusterOptions>(cluster => cluster.ServiceId = service)
             .Configure<GrainTypeOptions>(types => types.Classes.UnionWith(grainClass is null ? [] : [grainClass]))

@@ -57,7 +57,7 @@ public sealed class MoveRulesTests
     [InlineData("states/orders", "a", 0, "is in the settings")]
     [InlineData(Storage, "default-5", 5, "once had")]
     [InlineData("states/b", "", 2, "streams/s")]
-    [InlineData("states/a", "b", 0, "streams/s")]
+    [InlineData("states/a", "b", 0, "is in the settings")]
     public void A_move_that_is_not_possible_is_refused(string name, string to, int shards, string reason) =>
         Assert.Contains(reason, Assert.Throws<ArgumentException>(() => Plan(Catalog, name, to, shards)).Message, StringComparison.Ordinal);
 

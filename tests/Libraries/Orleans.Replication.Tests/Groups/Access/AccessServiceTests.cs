@@ -24,7 +24,14 @@ public sealed class AccessServiceTests : IAsyncLifetime
 
     private static CancellationToken Cancelled => TestContext.Current.CancellationToken;
 
-    private Hello Hello => new() { Version = Hello.CurrentVersion, Token = RpcToken.Prove(Token, _stranger.PeerId.ToString(), _silo.Replication.PeerId), Cluster = "test", Group = ReplicationGroups.Default };
+    private Hello Hello => new()
+    {
+        Version = Hello.CurrentVersion,
+        Speaks = Raft.Model.ClusterVersions.Newest,
+        Token = RpcToken.Prove(Token, _stranger.PeerId.ToString(), _silo.Replication.PeerId),
+        Cluster = "test",
+        Group = ReplicationGroups.Default,
+    };
 
     private static AccessRequest Read => new() { Read = new ReadRequest { Keys = { ByteString.CopyFrom(Key) }, Consistency = Consistency.Linearizable } };
 

@@ -105,6 +105,8 @@ public sealed class RenamedTypesTests(RenamedTypesTests.Silo silo) : IClassFixtu
     {
         await RecordAsync(Here + nameof(RenamedTypesTests), "Tests.Can");
 
+        // The first write of a class is read back, so it must have its own name.
+        await WriteAndReadAsync(new Shelf { Goods = new Can() });
         var read = await WriteAndReadAsync(new Shelf { Goods = new Can { Grams = 400 } }, (Here + "Can", Here + nameof(RenamedTypesTests)));
 
         Assert.Equal(400, Assert.IsType<Can>(read.Goods).Grams);

@@ -97,12 +97,12 @@ public sealed class SiloSearchTests(SiloSearchTests.OneSilo fixture) : IClassFix
     }
 
     [Fact]
-    public async Task A_silo_that_cannot_prove_a_token_needs_its_peer_id()
+    public async Task A_peer_that_cannot_prove_a_token_is_reported()
     {
         await using var earlier = new Libp2pHost(new Libp2pOptions { ListenAddresses = { Multiaddr.Parse("/ip4/127.0.0.1/tcp/0") } });
         await earlier.StartAsync(Cancelled);
         Assert.True(earlier.ListenAddresses[0].TryGetTcpEndPoint(out var endPoint));
-        Assert.Contains("only by an address with its peer id", (await FindAsync(Admin, endPoint)).Problem, StringComparison.Ordinal);
+        Assert.Contains("The peer proves no token", (await FindAsync(Admin, endPoint)).Problem, StringComparison.Ordinal);
     }
 
     [Fact]

@@ -43,7 +43,7 @@ public sealed class FullDiskTests
     /// <summary>One digit for each kind of command, in the order of the samples.</summary>
     [Theory]
     [InlineData("membership", "11111")]
-    [InlineData("grain-directory", "111111")]
+    [InlineData("grain-directory", "11111")]
     [InlineData("grain-storage", "011")]
     [InlineData("reminders", "011")]
     [InlineData("transactions", "010")]
