@@ -128,6 +128,14 @@ internal sealed class ImportFile(FileStream file) : IAsyncDisposable
         }
     }
 
+    /// <summary>Returns the encoding of the byte order mark, or UTF-8. Unlike the reader's own, it refuses invalid bytes.</summary>
+    private static Encoding ReadEncoding(byte[] start)
+    {
+        using var reader = new StreamReader(new MemoryStream(start));
+        _ = reader.Peek();
+        return Encoding.GetEncoding(reader.CurrentEncoding.CodePage, EncoderFallback.ExceptionFallback, DecoderFallback.ExceptionFallback);
+    }
+
     private Stream Rewind(bool unpacks)
     {
         file.Position = 0;
@@ -146,19 +154,21 @@ internal sealed class ImportFile(FileStream file) : IAsyncDisposable
                 start = await ReadStartAsync(unpacked, cancellationToken).ConfigureAwait(false);
         }
 
-        Encoding? encoding = start switch
+        if (start is [(byte)'P', (byte)'K', 3, 4, ..] or [0x28, 0xB5, 0x2F, 0xFD, ..] or [0xFD, (byte)'7', ..]
+            or [(byte)'B', (byte)'Z', ..])
         {
-            [0xFF, 0xFE, 0, 0, ..] => new UTF32Encoding(bigEndian: false, false, throwOnInvalidCharacters: true),
-            [0xFF, 0xFE, ..] or [not 0, 0, ..] => new UnicodeEncoding(bigEndian: false, false, throwOnInvalidBytes: true),
-            [0xFE, 0xFF, ..] or [0, not 0, ..] => new UnicodeEncoding(bigEndian: true, false, throwOnInvalidBytes: true),
-            [(byte)'P', (byte)'K', 3, 4, ..] or [0x28, 0xB5, 0x2F, 0xFD, ..] or [0xFD, (byte)'7', ..] or [(byte)'B', (byte)'Z', ..] =>
-                throw new ArgumentException("The input is compressed, but not with gzip. Unpack it first."),
-            _ when BackupFormat.Magic.SequenceEqual(start) => throw new ArgumentException(
+            throw new ArgumentException("The input is compressed, but not with gzip. Unpack it first.");
+        }
+
+        if (BackupFormat.Magic.SequenceEqual(start))
+        {
+            throw new ArgumentException(
                 "The input is a backup, not an export. To import its entries: orleans-replication export - --from BACKUP | "
-                + "orleans-replication import -. To bring back the whole cluster, use 'restore'."),
-            _ => null,
-        };
-        return encoding is null
+                + "orleans-replication import -. To bring back the whole cluster, use 'restore'.");
+        }
+
+        var encoding = ReadEncoding(start);
+        return encoding is UTF8Encoding
             ? Rewind(isPacked)
             : Encoding.CreateTranscodingStream(Rewind(isPacked), encoding, Encoding.UTF8, leaveOpen: !isPacked);
     }

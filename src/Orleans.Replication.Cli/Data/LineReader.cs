@@ -1,4 +1,5 @@
-using System.Buffers;
+using System.Text.Json;
+using Orleans.Replication.Model;
 
 namespace Orleans.Replication.Cli;
 
@@ -11,8 +12,8 @@ internal sealed class LineReader(Stream source)
     /// <summary>The largest state has 32 MiB, and a line may have it twice. On its way, a line is in memory several times.</summary>
     public static readonly int MaxLineBytes = (int)Math.Min(129 << 20, GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 10);
 
-    private static readonly SearchValues<byte> InText = SearchValues.Create("\"\\\n"u8);
-    private static readonly SearchValues<byte> InObject = SearchValues.Create("\"{}"u8);
+    /// <summary>The parser of a line has the limit for the depth.</summary>
+    private static readonly JsonReaderOptions AnyDepth = new() { MaxDepth = int.MaxValue };
     private static readonly byte[] EmptyLine = [(byte)'\n'];
 
     private byte[] _buffer = new byte[256 << 10];
@@ -24,6 +25,8 @@ internal sealed class LineReader(Stream source)
     private bool _isInArray;
     private bool _hasLooseObjects;
 
+    private static ReadOnlySpan<byte> Spaces => " \t\r\n"u8;
+
     private Span<byte> Unread => _buffer.AsSpan(_start, _end - _start);
 
     public static FormatException TooLong() => new(
@@ -32,12 +35,12 @@ internal sealed class LineReader(Stream source)
 
     /// <summary>Returns the next object, or a line end for an empty line. The memory is valid until the next call.</summary>
     /// <returns>Empty at the end of the stream.</returns>
-    /// <exception cref="FormatException">The line is too long, or an array is cut off.</exception>
+    /// <exception cref="FormatException">The object is too long or is not JSON, or the input is cut off.</exception>
     public async ValueTask<ReadOnlyMemory<byte>> ReadAsync(CancellationToken cancellationToken)
     {
         while (_owedLines <= 0)
         {
-            if (Unread.Length < 3 && await FillAsync(cancellationToken).ConfigureAwait(false))
+            if (Unread.Length < 4 && await FillAsync(cancellationToken).ConfigureAwait(false))
                 continue;
             if (Unread.IsEmpty)
                 return _isInArray ? throw new FormatException("The array has no end, so the input is cut off.") : default;
@@ -55,11 +58,7 @@ internal sealed class LineReader(Stream source)
         var length = 0;
         foreach (var range in ((ReadOnlySpan<byte>)text).Split((byte)'\n'))
         {
-            var line = text[range].Trim(" \t\r"u8);
-
-            // Two numbers without a comma must not become one.
-            if (length > 0 && line is [not ((byte)'}' or (byte)']'), ..] && !"{[,:"u8.Contains(text[length - 1]))
-                text[length++] = (byte)' ';
+            var line = text[range].Trim(Spaces);
             line.CopyTo(text[length..]);
             length += line.Length;
         }
@@ -67,6 +66,25 @@ internal sealed class LineReader(Stream source)
         return length;
     }
 
+    /// <param name="text">The input from the start of the object.</param>
+    /// <param name="valid">The bytes up to the end of the last valid token.</param>
+    /// <param name="error">Has the position within the object.</param>
+    private static FormatException Invalid(ReadOnlySpan<byte> text, int valid, JsonException error)
+    {
+        var position = (int)error.BytePositionInLine.GetValueOrDefault();
+        var place = error.LineNumber > 0 ? $"byte {position + 1} of its line {error.LineNumber + 1}" : $"byte {position + 1}";
+        var cause = text[valid..].TrimStart(Spaces) switch
+        {
+            [(byte)',', .. var next] when next.TrimStart(Spaces) is [(byte)'}' or (byte)']', ..] =>
+                $"It has a trailing comma before {place}. Remove that comma.",
+            _ when error.LineNumber == 0 && text[position..] is [(byte)'\r' or (byte)'\n', ..] =>
+                "The line ends within a value. It is cut off, or a closing quote is missing.",
+            _ => $"JSON does not allow {place}. Check the quotes, commas and brackets there, and remove comments.",
+        };
+        return new($"It is not one whole JSON object. {cause}", error);
+    }
+
+    /// <summary>Skips what may be between two objects. A JSON reader accepts neither a byte order mark nor a comma there.</summary>
     private bool SkipSeparator()
     {
         switch ((char)Unread[0])
@@ -95,39 +113,53 @@ internal sealed class LineReader(Stream source)
     private async ValueTask<ReadOnlyMemory<byte>> ReadObjectAsync(CancellationToken cancellationToken)
     {
         (_owedLines, _hasLooseObjects) = (_owedLines - 1, !_isInArray);
+        if (Unread[..Math.Min(4, Unread.Length)].Contains((byte)0))
+            throw new FormatException(SavedText.HasZeroBytes);
         if (Unread[0] != '{')
             throw new FormatException("It is not a JSON object. Write one object for each entry, or one array of them.");
 
-        // Most files have an object on each line. The caller checks the rest.
-        if (!_isInArray && Unread.IndexOf((byte)'\n') is > 0 and var end && Unread[..end].TrimEnd((byte)'\r') is [.., (byte)'}'])
-            return AsciiJson.Restore(Take(end));
         var text = Take(await FindEndAsync(cancellationToken).ConfigureAwait(false));
         var lineEnds = text.Span.Count((byte)'\n');
         _owedLines += lineEnds;
         return lineEnds == 0 ? AsciiJson.Restore(text) : text[..Join(text.Span)];
     }
 
-    /// <summary>Returns the length of the object. An invalid one ends with the input, or with a line end in a text.</summary>
+    /// <summary>Returns the length of the object.</summary>
     private async ValueTask<int> FindEndAsync(CancellationToken cancellationToken)
     {
-        for (var (length, depth, isInText) = (0, 0, false); ;)
+        var state = new JsonReaderState(AnyDepth);
+        var length = 0;
+        while (!TryReadToEnd(ref state, ref length))
         {
-            var found = length < Unread.Length ? Unread[length..].IndexOfAny(isInText ? InText : InObject) : -1;
-            if (found < 0)
-            {
-                length = Math.Max(length, Unread.Length);
-                if (!await FillAsync(cancellationToken).ConfigureAwait(false))
-                    return Unread.Length;
-                continue;
-            }
-
-            var sign = (char)Unread[length + found];
-            length += found + (sign == '\\' ? 2 : 1);
-            isInText ^= sign == '"';
-            depth += sign switch { '{' => 1, '}' => -1, _ => 0 };
-            if (depth == 0 || sign == '\n')
-                return length;
+            if (!await FillAsync(cancellationToken).ConfigureAwait(false))
+                throw new FormatException("It is not one whole JSON object. The input is cut off, or a closing brace is missing.");
         }
+
+        return length;
+    }
+
+    /// <summary>Reads the tokens after the first <paramref name="length"/> bytes. False if the object needs more input.</summary>
+    private bool TryReadToEnd(ref JsonReaderState state, ref int length)
+    {
+        var before = length;
+        var json = new Utf8JsonReader(Unread[before..], isFinalBlock: false, state);
+        try
+        {
+            while (json.Read())
+            {
+                length = before + (int)json.BytesConsumed;
+                if (json is { TokenType: JsonTokenType.EndObject, CurrentDepth: 0 })
+                    return true;
+            }
+        }
+        catch (JsonException error)
+        {
+            throw Invalid(Unread, length, error);
+        }
+
+        length = before + (int)json.BytesConsumed;
+        state = json.CurrentState;
+        return false;
     }
 
     private Memory<byte> Take(int bytes) => _buffer.AsMemory((_start += bytes) - bytes, bytes);
@@ -145,7 +177,9 @@ internal sealed class LineReader(Stream source)
             (_buffer, _start, _end) = (next, 0, kept);
         }
 
-        var read = await source.ReadAsync(_buffer.AsMemory(_end), cancellationToken).ConfigureAwait(false);
+        // The JSON reader starts an unfinished token again after each call, so small reads would take quadratic time.
+        var free = _buffer.AsMemory(_end);
+        var read = await source.ReadAtLeastAsync(free, free.Length, throwOnEndOfStream: false, cancellationToken).ConfigureAwait(false);
         _end += read;
         return read > 0;
     }

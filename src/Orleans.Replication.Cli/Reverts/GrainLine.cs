@@ -12,7 +12,7 @@ internal sealed partial record GrainLine(int Number, string Id, string[] Entry, 
     private const string Steps = "put back|delete|done|changed|kept|in doubt|deleted|not exact";
 
     /// <returns>Null for a line that selects nothing.</returns>
-    /// <exception cref="FormatException">The line has more than one grain.</exception>
+    /// <exception cref="FormatException">The line has more than one grain, or has lost its tabs.</exception>
     public static GrainLine? Parse(int number, string line)
     {
         if (line is ['{', ..])
@@ -20,25 +20,24 @@ internal sealed partial record GrainLine(int Number, string Id, string[] Entry, 
         if (Remark().IsMatch(line))
             return null;
 
-        // A spreadsheet saves the tabs as commas or semicolons, and an editor may turn them into spaces.
         if (Step().Match(line) is not { Success: true } step)
         {
+            if (StepWithoutTab().IsMatch(line))
+                throw new FormatException("Keep the tabs of the dry run between its columns, and add no quotes.");
             return line.Contains('\t', StringComparison.Ordinal)
                 ? throw new FormatException("Write each id on a line of its own.")
-                : new(number, Unquote(line), [], "");
+                : new(number, line, [], "");
         }
 
         var rest = line[step.Length..];
         if (JoinedStep().IsMatch(rest))
             throw new FormatException("It has two lines of a dry run.");
-        var separator = step.Groups["separator"].Value;
-        var options = separator == " " ? StringSplitOptions.RemoveEmptyEntries : StringSplitOptions.None;
-        var fields = Array.ConvertAll(rest.Split(separator, options), field => Unquote(field.Trim()));
+        var fields = rest.Split('\t', StringSplitOptions.TrimEntries);
         return fields switch
         {
             [] or ["", ..] => throw new FormatException("It has no grain id."),
             [var id, var name, var provider, .. var members] when provider.Contains('/', StringComparison.Ordinal) =>
-                new(number, id, [name, provider], string.Join(separator, members)),
+                new(number, id, [name, provider], string.Join('\t', members)),
             [var id, ..] => new(number, id, [], ""),
         };
     }
@@ -67,15 +66,16 @@ internal sealed partial record GrainLine(int Number, string Id, string[] Entry, 
 
     private static string WithoutQuotes(string text) => text.Replace("\"", "", StringComparison.Ordinal);
 
-    private static string Unquote(string field) =>
-        field is ['"', .. var inner, '"'] ? inner.Replace("\"\"", "\"", StringComparison.Ordinal) : field;
-
     /// <summary>An empty line, a comment, a value of <c>--values</c>, or the last line of a dry run.</summary>
-    [GeneratedRegex("""^(?:[",;\s]*$|\#|(?:to|bad):\s|"?Nothing[ ]was[ ]written\.)""")]
+    [GeneratedRegex("""^(?:$|\#|(?:to|bad):\s|"?Nothing[ ]was[ ]written\.)""")]
     private static partial Regex Remark();
 
-    [GeneratedRegex($"""^"?(?:{Steps})"?(?<separator>[\t,; ])""")]
+    [GeneratedRegex($@"^(?:{Steps})\t")]
     private static partial Regex Step();
+
+    /// <summary>A step that a spreadsheet or an editor has saved in another way.</summary>
+    [GeneratedRegex($"""^"?(?:{Steps})[",; ]""")]
+    private static partial Regex StepWithoutTab();
 
     /// <summary>A step with its grain, name and provider. A printed value has no tab.</summary>
     [GeneratedRegex($@"(?:{Steps})\t[^\t]*/[^\t]*\t[^\t]*\t[^\t]*/")]

@@ -1,5 +1,6 @@
 using System.Text.Json;
 using Orleans.Replication.Data;
+using Orleans.Replication.Model;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Cli;
@@ -34,7 +35,7 @@ internal sealed class GrainList
         {
             try
             {
-                if (GrainLine.Parse(index + 1, text.Trim().TrimStart('\uFEFF')) is { } line)
+                if (GrainLine.Parse(index + 1, SavedText.Line(text).Trim()) is { } line)
                     list.Add(ListedText.ParseGrain(line.Id, map), line);
             }
             catch (Exception error) when (error is ArgumentException or FormatException or JsonException or InvalidOperationException)

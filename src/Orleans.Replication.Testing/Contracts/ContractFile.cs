@@ -138,7 +138,7 @@ internal sealed class ContractFile(string path, bool mayWrite)
     {
         try
         {
-            return ContractText.Parse(text);
+            return ContractText.Parse(string.Join('\n', text.Split('\n').Select(SavedText.Line)));
         }
         catch (FormatException error)
         {

@@ -1,6 +1,5 @@
 using System.Buffers;
 using System.Globalization;
-using System.Text;
 using System.Text.Encodings.Web;
 using System.Text.Json;
 using System.Text.Unicode;
@@ -31,8 +30,6 @@ internal abstract record DataLine
     /// <exception cref="FormatException">The line is invalid.</exception>
     public static DataLine? Parse(ReadOnlyMemory<byte> line)
     {
-        // Each of several files that were joined may start with a byte order mark.
-        line = line.Span.StartsWith(Encoding.UTF8.Preamble) ? line[Encoding.UTF8.Preamble.Length..] : line;
         if (line.Span.Trim(" \t\r\n"u8).IsEmpty)
             return null;
         if (!Utf8.IsValid(line.Span))
@@ -44,10 +41,7 @@ internal abstract record DataLine
         catch (Exception error) when (error is JsonException or InvalidOperationException)
         {
             var position = (error as JsonException)?.BytePositionInLine + 1;
-            throw new FormatException(
-                $"It is not one whole JSON object{(position is null ? "" : $" (byte {position})")}. If it is the last line, the file may "
-                + "be cut off.",
-                error);
+            throw new FormatException($"It is not one whole JSON object{(position is null ? "" : $" (byte {position})")}.", error);
         }
     }
 

@@ -82,7 +82,7 @@ internal static partial class ContractText
         var set = new ContractSet();
         var number = 0;
         TypeContract? open = null, remarked = null;
-        foreach (var line in text.AsSpan().TrimStart('\uFEFF').EnumerateLines())
+        foreach (var line in text.AsSpan().EnumerateLines())
         {
             number++;
             var words = line.ToString().Split((char[]?)null, StringSplitOptions.RemoveEmptyEntries);

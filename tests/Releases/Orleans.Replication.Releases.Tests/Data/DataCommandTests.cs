@@ -19,7 +19,7 @@ public sealed class DataCommandTests(DataClusters clusters) : IClassFixture<Data
     public static TheoryData<string, string> BadLines => new()
     {
         { """{"grain":"page/bad2","name":"text","value":{"Text":"a"}""", "not one whole JSON object" },
-        { """{"grain":"page/bad2","name":"text","value":{}} {}""", "not one whole JSON object" },
+        { """{"grain":"page/bad2","name":"text","value":{},}""", "trailing comma" },
         { """[{"grain":"page/bad2"}]""", "not a JSON object" },
         { """{"grain":"page/bad2","name":"text","vaule":{}}""", "unknown field 'vaule'" },
         { """{"grain":"page/bad2","name":"text","value":{},"value":{}}""", "twice" },

@@ -63,8 +63,7 @@ public sealed class MemberRevertTests
 
     [Theory]
     [InlineData("put back\tc/1\ts\tstorage/Default\tP[\"a b\"]: 1 -> 2")]
-    [InlineData("put back,c/1,s,storage/Default,\"P[\"\"a b\"\"]: 1 -> 2\"")]
-    [InlineData("put back  c/1  s  storage/Default  P[\"a b\"]: 1 -> 2")]
+    [InlineData("put back\tc/1\ts\tstorage/Default\t\"P[\"\"a b\"\"]: 1 -> 2\"")]
     [InlineData("""{"grain":"c/1","name":"s","provider":"storage/Default","members":[{"path":"P[\"a b\"]"}]}""")]
     public void A_line_of_a_dry_run_is_read_as_an_editor_or_a_spreadsheet_saves_it(string text)
     {
@@ -74,6 +73,13 @@ public sealed class MemberRevertTests
         Assert.True(line.Shows("P[\"a b\"]"));
         Assert.False(line.Shows("P"));
     }
+
+    [Theory]
+    [InlineData("put back,c/1,s,storage/Default,A: 1 -> 2")]
+    [InlineData("\"put back\";\"c/1\";\"s\";\"storage/Default\"")]
+    [InlineData("put back  c/1  s  storage/Default  A: 1 -> 2")]
+    public void A_line_of_a_dry_run_without_its_tabs_is_refused(string text) =>
+        Assert.Contains("tabs", Assert.Throws<FormatException>(() => GrainLine.Parse(1, text)).Message, StringComparison.Ordinal);
 
     [Theory]
     [InlineData("c/1\tc/2")]

@@ -15,7 +15,8 @@ public sealed class ToolInputTests(ValuesSilo shared)
     [InlineData("[", ",", "]", "", "utf-8")]
     [InlineData("\uFEFF[\r\n", ",\r\n", "\r\n]\r\n", "\r\n  ", "utf-16")]
     [InlineData("", "\n", "", "\n\t", "utf-8")]
-    [InlineData("", "\n", "\n", "", "utf-16BE")]
+    [InlineData("\uFEFF", "\n\uFEFF", "\n", "", "utf-16BE")]
+    [InlineData("\uFEFF", " ", "\n", "", "utf-32")]
     public async Task Arrays_indented_objects_and_gzip_are_imported(string start, string between, string end, string indent, string encoding)
     {
         foreach (var isPacked in (bool[])[false, true])
@@ -43,6 +44,8 @@ public sealed class ToolInputTests(ValuesSilo shared)
         await _silo.FailAsync(2, "Line 4: It has more than 32 fields", "import", _silo.Save(Entry, $"{{{wide}}}"));
         await _silo.FailAsync(2, "1024 levels", "import", _silo.Save($"{{\"value\":{new string('[', 2000)}{new string(']', 2000)}}}"));
         await _silo.FailAsync(2, "not one whole", "import", _silo.Save("{\"etag\":1", "2}"));
+        await _silo.FailAsync(2, "UTF-16 without a byte order mark", "import", Save(Encoding.Unicode.GetBytes(Entry)));
+        await _silo.FailAsync(2, "not UTF-8", "import", Save(Encoding.Latin1.GetBytes("""{"grain":"page/ü"}""")));
 
         // A setting of the tool's process finds this.
         using var tool = DataSilo.StartTool(["import", Save(Pack(Encoding.UTF8.GetBytes(Entry))[..^8]), .. _silo.At]);
