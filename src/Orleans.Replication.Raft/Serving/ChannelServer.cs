@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using Microsoft.AspNetCore.Connections;
 using Orleans.Replication.Raft.Messages;
 using Orleans.Replication.Raft.Replica;
+using Orleans.Replication.Raft.Time;
 using Orleans.Replication.Raft.Wire;
 
 namespace Orleans.Replication.Raft.Serving;
@@ -55,8 +56,7 @@ internal sealed class ChannelServer(string clusterId, Func<string, GroupReplica?
         ConnectionContext connection, string peer, CancellationToken cancellationToken)
     {
         var timeout = isMember(peer) && LongestSilence() is var longest && longest > HelloTimeout ? longest : HelloTimeout;
-        using var timer = new CancellationTokenSource(timeout, time);
-        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, timer.Token);
+        using var deadline = new Deadline(timeout, time, cancellationToken, CancellationToken.None);
         var messages = new MessageStream(connection.Transport, WireVersion.OverheadBytes);
         var hello = await messages.ReadAsync(Hello.Parser, deadline.Token).ConfigureAwait(false);
         if (Handshake.CheckConnection(hello, peer, clusterId) is { } refusal)

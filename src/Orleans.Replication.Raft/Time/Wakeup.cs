@@ -14,9 +14,8 @@ internal sealed class Wakeup(TimeProvider time)
     /// <returns>True after a signal; false after the interval.</returns>
     public async Task<bool> WaitAsync(TimeSpan interval, CancellationToken cancellationToken)
     {
-        using var end = new CancellationTokenSource(interval, time);
-        using var either = CancellationTokenSource.CreateLinkedTokenSource(end.Token, cancellationToken);
-        await ((Task)_signals.Reader.WaitToReadAsync(either.Token).AsTask()).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        using var deadline = new Deadline(interval, time, cancellationToken, CancellationToken.None);
+        await ((Task)_signals.Reader.WaitToReadAsync(deadline.Token).AsTask()).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         cancellationToken.ThrowIfCancellationRequested();
         return _signals.Reader.TryRead(out _);
     }

@@ -8,6 +8,7 @@ using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Network.Transport;
+using Orleans.Replication.Raft.Time;
 
 namespace Orleans.Replication.Providers.Clustering.Connections;
 
@@ -49,11 +50,10 @@ internal sealed partial class ClusterHandshake(IOptions<ClusterOptions> cluster,
 
     private async Task GreetAsync(ConnectionContext connection)
     {
-        using var deadline = new CancellationTokenSource(HostSettings.MaxSilence, time);
-        using var either = CancellationTokenSource.CreateLinkedTokenSource(deadline.Token, connection.ConnectionClosed);
+        using var deadline = new Deadline(HostSettings.MaxSilence, time, connection.ConnectionClosed, CancellationToken.None);
         var own = Describe() ?? throw new ConnectionAbortedException("This silo does not know yet which cluster it belongs to.");
-        await connection.Transport.Output.WriteAsync(own, either.Token).ConfigureAwait(false);
-        var received = await connection.Transport.Input.ReadAtLeastAsync(own.Length, either.Token).ConfigureAwait(false);
+        await connection.Transport.Output.WriteAsync(own, deadline.Token).ConfigureAwait(false);
+        var received = await connection.Transport.Input.ReadAtLeastAsync(own.Length, deadline.Token).ConfigureAwait(false);
         if (received.Buffer.Length < own.Length)
             throw new ConnectionAbortedException("The silo closed the connection before it sent the identifier of its cluster.");
         var others = received.Buffer.Slice(0, own.Length);

@@ -8,8 +8,9 @@ using Orleans.Configuration;
 using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Model;
 using Orleans.Replication.Network.Transport;
-using Orleans.Replication.Providers.Clustering.Connections;
 using Orleans.Replication.ProviderSupport;
+using Orleans.Replication.Providers.Clustering.Connections;
+using Orleans.Replication.Raft.Time;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Providers.Clustering.Membership;
@@ -312,11 +313,10 @@ internal static class ClosedEndPoint
     public static async Task<bool> RefusesAsync(EndPoint endPoint, TimeProvider time, CancellationToken cancellationToken)
     {
         using var socket = new Socket(SocketType.Stream, ProtocolType.Tcp);
-        using var deadline = new CancellationTokenSource(Limit, time);
-        using var either = CancellationTokenSource.CreateLinkedTokenSource(deadline.Token, cancellationToken);
+        using var deadline = new Deadline(Limit, time, cancellationToken, CancellationToken.None);
         try
         {
-            await socket.ConnectAsync(endPoint, either.Token).ConfigureAwait(false);
+            await socket.ConnectAsync(endPoint, deadline.Token).ConfigureAwait(false);
             return false;
         }
         catch (SocketException error)
