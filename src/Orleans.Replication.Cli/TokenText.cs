@@ -1,5 +1,4 @@
 using System.Text;
-using Orleans.Replication.Model;
 using Orleans.Replication.Network.Rpc;
 
 namespace Orleans.Replication.Cli;
@@ -18,18 +17,10 @@ internal static class TokenText
         if (text.Length == 0)
             throw new ArgumentException($"The token file '{file.FullName}' is empty. Write the silo's AdminToken into it.");
         var bytes = Encoding.UTF8.GetString(await File.ReadAllBytesAsync(file.FullName, cancellationToken).ConfigureAwait(false));
-        return new(Name, [text.Trim(), .. Forms(text), .. Forms(bytes)]);
+        return new(Name, [.. Forms(text), .. Forms(bytes)]);
     }
 
-    public static RpcToken Read(string text) => new(Name, Forms(text));
+    public static RpcToken Read(string text) => new(Name, text, text.Trim());
 
-    private static string[] Forms(string text) =>
-    [
-        text,
-        text.EndsWith('\n') ? text[..^1] : text,
-        text.EndsWith("\r\n", StringComparison.Ordinal) ? text[..^2] : text,
-        text.TrimEnd('\n'),
-        text.Trim(),
-        SettingText.Clean(text),
-    ];
+    private static string[] Forms(string text) => [text.Trim(), text, text.EndsWith('\n') ? text[..^1] : text];
 }

@@ -16,7 +16,7 @@ internal static class IdentityFile
     private const UnixFileMode GroupMask = UnixFileMode.GroupRead | UnixFileMode.GroupWrite | UnixFileMode.GroupExecute;
     private const UnixFileMode OthersMask = UnixFileMode.OtherRead | UnixFileMode.OtherWrite | UnixFileMode.OtherExecute;
 
-    /// <summary>Large enough for an RSA key with its certificates, so that the error can name the kind of key.</summary>
+    /// <summary>Large enough for a key with its certificates.</summary>
     private const int MaxFileBytes = 32 * 1_024;
 
     internal static PeerIdentity LoadOrCreate(string path)
@@ -36,14 +36,9 @@ internal static class IdentityFile
             bytes = Read(path);
             return KeyFormats.Read(bytes)
                 ?? throw new IdentityFileException(
-                    path, "is damaged or does not contain an Ed25519 key. Restore it from a backup, or use another file.");
-        }
-        catch (NotSupportedException error) when (bytes is not null && error is not PlatformNotSupportedException)
-        {
-            throw new IdentityFileException(
-                path,
-                $"contains {error.Message}. An identity needs an Ed25519 private key without a passphrase. Use such a key, "
-                + "or move the file away to get a new identity.");
+                    path,
+                    "is damaged or does not contain an Ed25519 key. It must be a private key without a passphrase. "
+                    + "Restore it from a backup, or use another file.");
         }
         catch (Exception error) when (error is UnauthorizedAccessException or (IOException and not IdentityFileException))
         {

@@ -155,8 +155,6 @@ internal static partial class SettingText
     {
         if (long.TryParse(text, NumberStyles.Integer, CultureInfo.InvariantCulture, out var whole))
             return whole;
-        if (Hexadecimal().Match(text) is { Success: true } hex)
-            return ulong.Parse(hex.Groups["digits"].Value, NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture);
         if (Thousands().Match(text) is { Success: true } grouped)
         {
             return grouped.Groups["mark"] is { Value: ".", Captures.Count: 1 }
@@ -201,9 +199,6 @@ internal static partial class SettingText
 
     [GeneratedRegex(@"^[1-9][0-9]{0,2}(?<mark>[,._'\s])[0-9]{3}((?<mark>\k<mark>)[0-9]{3})*$", Plain)]
     private static partial Regex Thousands();
-
-    [GeneratedRegex(@"^(0x|#|&h)(?<digits>[0-9a-f]{1,16})$", Plain)]
-    private static partial Regex Hexadecimal();
 
     [GeneratedRegex(@"^(?<number>[0-9.,_]+)\s*(?<unit>[KMGT]i?B?|B|bytes?)$", Plain)]
     private static partial Regex Size();

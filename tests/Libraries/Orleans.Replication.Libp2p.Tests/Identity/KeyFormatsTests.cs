@@ -39,31 +39,31 @@ public sealed class KeyFormatsTests : IDisposable
     }
 
     [Fact]
-    public void The_error_names_another_kind_of_key()
+    public void Another_kind_of_key_is_refused()
     {
         using var rsa = RSA.Create(2048);
         using var ecdsa = ECDsa.Create(ECCurve.NamedCurves.nistP256);
         var passphrase = new PbeParameters(PbeEncryptionAlgorithm.Aes128Cbc, HashAlgorithmName.SHA256, 1);
-        (string Kind, string Text)[] keys =
+        string[] keys =
         [
-            ("an RSA key", rsa.ExportPkcs8PrivateKeyPem()),
-            ("an RSA key", rsa.ExportRSAPrivateKeyPem()),
-            ("an RSA key", Convert.ToBase64String(rsa.ExportRSAPrivateKey())),
-            ("an RSA key", Protobuf(KeyType.Rsa, rsa.ExportRSAPrivateKey())),
-            ("an RSA key", PemEncoding.WriteString("OPENSSH PRIVATE KEY", OpenSsh("ssh-rsa", "none"))),
-            ("an ECDSA key", ecdsa.ExportPkcs8PrivateKeyPem()),
-            ("an ECDSA key", ecdsa.ExportECPrivateKeyPem()),
-            ("a secp256k1 key", Protobuf(KeyType.Secp256k1, Seed)),
-            ("a public key", Protobuf(KeyType.Ed25519, Seed)),
-            ("a public key", ecdsa.ExportSubjectPublicKeyInfoPem()),
-            ("a key with a passphrase", ecdsa.ExportEncryptedPkcs8PrivateKeyPem("secret", passphrase)),
-            ("a key with a passphrase", PemEncoding.WriteString("OPENSSH PRIVATE KEY", OpenSsh("ssh-ed25519", "aes256-ctr"))),
+            rsa.ExportPkcs8PrivateKeyPem(),
+            rsa.ExportRSAPrivateKeyPem(),
+            Convert.ToBase64String(rsa.ExportRSAPrivateKey()),
+            Protobuf(KeyType.Rsa, rsa.ExportRSAPrivateKey()),
+            PemEncoding.WriteString("OPENSSH PRIVATE KEY", OpenSsh("ssh-rsa", "none")),
+            ecdsa.ExportPkcs8PrivateKeyPem(),
+            ecdsa.ExportECPrivateKeyPem(),
+            Protobuf(KeyType.Secp256k1, Seed),
+            Protobuf(KeyType.Ed25519, Seed),
+            ecdsa.ExportSubjectPublicKeyInfoPem(),
+            ecdsa.ExportEncryptedPkcs8PrivateKeyPem("secret", passphrase),
+            PemEncoding.WriteString("OPENSSH PRIVATE KEY", OpenSsh("ssh-ed25519", "aes256-ctr")),
         ];
 
-        foreach (var (kind, text) in keys)
+        foreach (var text in keys)
         {
             var error = Assert.Throws<IdentityFileException>(() => Load(Encoding.ASCII.GetBytes(text)));
-            Assert.Contains($"contains {kind}.", error.Message, StringComparison.Ordinal);
+            Assert.Contains("does not contain an Ed25519 key", error.Message, StringComparison.Ordinal);
         }
     }
 
@@ -78,13 +78,13 @@ public sealed class KeyFormatsTests : IDisposable
     }
 
     [Fact]
-    public void A_changed_byte_gives_a_key_or_a_typed_error() => Gen.Select(Gen.Bool, Gen.Int[0, 999], Gen.Byte).Sample(
+    public void A_changed_byte_gives_a_key_or_none() => Gen.Select(Gen.Bool, Gen.Int[0, 999], Gen.Byte).Sample(
         (isSsh, place, value) =>
         {
             byte[] key = isSsh ? OpenSsh("ssh-ed25519", "none") : [.. Pkcs8];
             key[place % key.Length] = value;
             var pem = Encoding.ASCII.GetBytes(PemEncoding.WriteString(isSsh ? "OPENSSH PRIVATE KEY" : "PRIVATE KEY", key));
-            Assert.True(Record.Exception(() => KeyFormats.Read(pem)?.Dispose()) is null or NotSupportedException);
+            Assert.Null(Record.Exception(() => KeyFormats.Read(pem)?.Dispose()));
         },
         iter: 300);
 

@@ -121,7 +121,7 @@ public sealed class EveryOptionTests
             Gen.Int[0, 2000],
             option.Property.Name.Contains("Bytes", StringComparison.Ordinal)
                 ? Gen.OneOf(("{0}", 1), ("{0}KB", 1 << 10), ("{0} MiB", 1 << 20), ("{0}Mi", 1 << 20))
-                : Gen.OneOf(("{0}", 1), ("{0:N0}", 1), ("{0}.0", 1), ("{0}e3", 1000), ("0x{0:X}", 1)),
+                : Gen.OneOf(("{0}", 1), ("{0:N0}", 1), ("{0}.0", 1), ("{0}e3", 1000)),
             (number, form) => (Format(form.Item1, number), Convert.ChangeType(number * form.Item2, type, CultureInfo.InvariantCulture))),
         var type when type == typeof(IList<string>) => Gen.Select(
             Name.Array[1, 4], Gen.OneOf(",", ", ", ";", " ", "\r\n"), (names, separator) => (string.Join(separator, names), (object)names)),
