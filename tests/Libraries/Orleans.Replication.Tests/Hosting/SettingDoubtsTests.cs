@@ -71,14 +71,15 @@ public sealed class SettingDoubtsTests : IDisposable
 
     [Fact]
     [Trait("Takes", "long")]
-    public async Task A_peer_with_a_placeholder_founds_no_cluster_but_joins_one()
+    public async Task A_peer_with_a_previous_placeholder_founds_no_cluster_but_joins_one()
     {
         var peers = $"Peers={string.Join(',', _ports.Select((port, i) => TestSilo.MakePeer(_folder.Sub($"silo{i}"), port)))}";
+        string[] changing = [peers, $"AccessToken={Secret}", $"PreviousAccessToken={Placeholder}"];
         await using var second = Create(1, peers);
         await using var third = Create(2, peers);
         var others = Task.WhenAll(second.StartAsync(Cancelled), third.StartAsync(Cancelled));
 
-        await AssertRefusedAsync("AccessToken is a placeholder", Create(0, peers, $"AccessToken={Placeholder}"));
+        await AssertRefusedAsync("PreviousAccessToken is a placeholder", Create(0, changing));
 
         Assert.DoesNotContain(Enumerable.Range(0, 3), i => GroupFolder.HasData(_folder.Sub($"silo{i}"), "default"));
 
@@ -87,14 +88,14 @@ public sealed class SettingDoubtsTests : IDisposable
             await Task.WhenAll(others, corrected.StartAsync(Cancelled));
         foreach (var lost in Directory.GetDirectories(_folder.Sub("silo0")))
             Directory.Delete(lost, recursive: true);
-        await using var emptied = Create(0, peers, $"AccessToken={Placeholder}");
+        await using var emptied = Create(0, changing);
         await emptied.StartAsync(Cancelled);
         Assert.Equal(HealthStatus.Degraded, (await CheckAsync(emptied)).Status);
     }
 
     [Fact]
     [Trait("Takes", "long")]
-    public async Task An_existing_cluster_serves_with_an_alarm_and_takes_new_silos()
+    public async Task An_existing_cluster_takes_a_placeholder_only_as_a_previous_secret()
     {
         string[] settings = [$"Discovery=127.0.0.1:{_ports[0]}", "Voters=1"];
         await using (var founder = Create(0, [.. settings, $"ClusterSecret={Secret}"]))
@@ -103,15 +104,32 @@ public sealed class SettingDoubtsTests : IDisposable
             Assert.Equal(HealthStatus.Healthy, (await CheckAsync(founder)).Status);
         }
 
-        await using var first = Create(0, [.. settings, $"ClusterSecret={Placeholder}"]);
+        await AssertRefusedAsync("also write it as PreviousClusterSecret", Create(0, [.. settings, $"ClusterSecret={Placeholder}"]));
+
+        string[] changing = [.. settings, $"ClusterSecret={Secret}", $"PreviousClusterSecret={Placeholder}"];
+        await using var first = Create(0, changing);
         await first.StartAsync(Cancelled);
-        await using var added = Create(1, [.. settings, $"ClusterSecret={Placeholder}"]);
+        await using var added = Create(1, changing);
         await added.StartAsync(Cancelled);
 
         Assert.True(first.Group.IsMember(added.Replication.PeerId));
         var alarm = await CheckAsync(added);
         Assert.Equal(HealthStatus.Degraded, alarm.Status);
-        Assert.Contains("ClusterSecret is a placeholder", alarm.Description, StringComparison.Ordinal);
+        Assert.Contains("PreviousClusterSecret is a placeholder", alarm.Description, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    [Trait("Takes", "long")]
+    public async Task Contradictory_voters_are_refused_also_with_data()
+    {
+        var peers = $"Peers={TestSilo.MakePeer(_folder.Sub("silo0"), _ports[0])}";
+        await using (var founder = Create(0, peers))
+            await founder.StartAsync(Cancelled);
+
+        await AssertRefusedAsync("Voters is 3, and Peers has 1", Create(0, peers, "Voters=3"));
+        await AssertRefusedAsync(
+            "MaxVoters is 3, and Voters is 5",
+            Create(0, $"Discovery=127.0.0.1:{_ports[0]}", $"ClusterSecret={Secret}", "Voters=5", "MaxVoters=3"));
     }
 
     [Fact]
