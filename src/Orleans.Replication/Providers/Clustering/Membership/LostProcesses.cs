@@ -8,8 +8,8 @@ using Orleans.Configuration;
 using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Model;
 using Orleans.Replication.Network.Transport;
-using Orleans.Replication.ProviderSupport;
 using Orleans.Replication.Providers.Clustering.Connections;
+using Orleans.Replication.ProviderSupport;
 using Orleans.Replication.Raft.Time;
 using Orleans.Runtime;
 
