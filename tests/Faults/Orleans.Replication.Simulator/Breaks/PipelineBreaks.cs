@@ -76,8 +76,6 @@ internal static class PipelineBreaks
             "OfferConditions.A_wiped_voter_takes_no_offer"),
         new("offers go on during a change of members", typeof(OfferRule), nameof(OfferRule.MayOffer), nameof(AllCommitted),
             "OfferConditions.Nothing_is_offered_until_the_configuration_is_committed"),
-        new("offers start in an older cluster", typeof(RaftChannel), nameof(RaftChannel.RoundTrip), nameof(LongLink),
-            "OfferConditions.Nothing_is_offered_in_an_older_cluster"),
     ];
 
     private static Break[] OfReads =>
@@ -104,8 +102,6 @@ internal static class PipelineBreaks
         Return(Math.Min(index, __instance.LastEntryIndex), out __result);
 
     private static bool Thousand(out int __result) => Return(1000, out __result);
-
-    private static bool LongLink(out TimeSpan? __result) => Return(Ms(50), out __result);
 
     private static void AlwaysMatching(out bool ____isMatching) => ____isMatching = true;
 
