@@ -232,7 +232,7 @@ internal static class Alarms
         },
         new("rules", Warns, "An index, an expiry or a sweep does not work", "repair/alarms.md#an-index-or-an-expiry-does-not-work")
         {
-            When = "an index, a trigger or a rule of expiry waits for the cluster version, a silo or a migration; an index has "
+            When = "an index, a trigger or a rule of expiry waits for a silo or a migration; an index has "
                 + "skipped a state; a trigger is paused, or its calls leave states due; a leader's job on "
                 + "data has been stuck for a minute; or a grain keeps a deleted state",
             Remedy = "Run 'orleans-replication indexes' and 'expiry'. Finish the rollout, or correct what the message names.",
