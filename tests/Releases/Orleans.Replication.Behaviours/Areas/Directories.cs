@@ -123,17 +123,22 @@ public static class Directories
 
         async Task NoteAllAsync(string when, GrainAddress of)
         {
-            (string Name, Task Call)[] calls =
+            (string Name, Func<Task> Start)[] calls =
             [
-                ("a lookup", directory.Lookup(of.GrainId)),
-                ("a removal", directory.Unregister(of)),
-                ("a read", storage.ReadStateAsync("count", of.GrainId, new GrainState<Basket>(new()))),
-                ("a write", storage.WriteStateAsync("other", of.GrainId, new GrainState<Basket>(new()))),
-                ("the reminders", reminders.ReadRows(of.GrainId)),
-                ("the members", members.ReadAllAsync(CancellationToken.None)),
+                ("a lookup", () => directory.Lookup(of.GrainId)),
+                ("a removal", () => directory.Unregister(of)),
+                ("a read", () => storage.ReadStateAsync("count", of.GrainId, new GrainState<Basket>(new()))),
+                ("a write", () => storage.WriteStateAsync("other", of.GrainId, new GrainState<Basket>(new()))),
+                ("the reminders", () => reminders.ReadRows(of.GrainId)),
+                ("the members", () => members.ReadAllAsync(CancellationToken.None)),
             ];
-            foreach (var (name, call) in calls)
+
+            // During a stop, the first failure changes the error of the later calls. So the calls must not race.
+            foreach (var (name, start) in calls)
+            {
+                var call = start();
                 await facts.Try($"{name} {when}", () => call);
+            }
         }
     }
 
