@@ -38,7 +38,7 @@ public sealed class ShardUpgradeTests(ITestOutputHelper output)
         await using var cluster = Create(oldest);
         await cluster.AddAsync(3, Cancelled);
         await cluster.WaitUntilSettledAsync(Cancelled);
-        var writes = new UniqueWrites("full stop", _pauses);
+        var writes = new UniqueWrites("full-stop");
         await WriteSomeAsync(cluster, writes);
         var first = cluster.Silos[0];
 
