@@ -31,7 +31,8 @@ public sealed partial class RecipeTests
     {
         var program = EntryPoint().Match(Dockerfile).Groups["dll"].Value;
 
-        Assert.True(File.Exists(Path.Combine(AppContext.BaseDirectory.Replace("tests/Manual/Orleans.Replication.Containers.Tests", "samples/Containers/Shop", StringComparison.Ordinal), program)));
+        Assert.True(File.Exists(Path.Combine(AppContext.BaseDirectory.Replace(
+            "tests/Manual/Orleans.Replication.Containers.Tests", "samples/Containers/Shop", StringComparison.Ordinal), program)));
         Assert.Contains("USER $APP_UID", Dockerfile, StringComparison.Ordinal);
         Assert.Contains($"VOLUME {Options([]).DataDirectory}\n", Dockerfile, StringComparison.Ordinal);
     }

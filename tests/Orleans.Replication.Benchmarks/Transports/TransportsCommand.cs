@@ -71,7 +71,8 @@ internal sealed class TransportsCommand : Command
         var transports = asked.Append(TransportKind.SslStream).Distinct().Order().ToList();
         if (transports.Contains(TransportKind.JsLibp2p) && JsNode.FindFolder() is null)
         {
-            await Console.Error.WriteLineAsync("js-libp2p is not measured: its packages are not installed (npm ci --prefix tests/Libraries/Orleans.Replication.Libp2p.Tests/Interop/js).");
+            await Console.Error.WriteLineAsync("js-libp2p is not measured: its packages are not installed "
+                + "(npm ci --prefix tests/Libraries/Orleans.Replication.Libp2p.Tests/Interop/js).");
             transports.Remove(TransportKind.JsLibp2p);
         }
 

@@ -4,7 +4,10 @@ using System.Globalization;
 
 namespace Orleans.Replication.Tests.Upgrades;
 
-/// <summary>A silo of tests/Releases/Orleans.Replication.Upgrades as a process of its own, asked over its standard input and output. It ends with its input, so also with this process.</summary>
+/// <summary>
+/// A silo of tests/Releases/Orleans.Replication.Upgrades as a process of its own, asked over its standard input and output.
+/// It ends with its input, so also with this process.
+/// </summary>
 internal sealed class SiloProcess : IAsyncDisposable
 {
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(180);

@@ -7,7 +7,8 @@ namespace Orleans.Replication.Tests.Samples;
 internal sealed class KeyValueProcess : IAsyncDisposable
 {
     public static readonly string Program = Path.Combine(
-        AppContext.BaseDirectory.Replace(Path.Combine("tests", "Libraries", "Orleans.Replication.Tests"), Path.Combine("samples", "KeyValue"), StringComparison.Ordinal),
+        AppContext.BaseDirectory.Replace(
+            Path.Combine("tests", "Libraries", "Orleans.Replication.Tests"), Path.Combine("samples", "KeyValue"), StringComparison.Ordinal),
         "KeyValue.dll");
 
     private readonly Process _process;

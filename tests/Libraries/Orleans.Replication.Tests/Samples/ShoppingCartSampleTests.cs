@@ -8,7 +8,8 @@ namespace Orleans.Replication.Tests.Samples;
 public sealed class ShoppingCartSampleTests
 {
     private static readonly string Program = Path.Combine(
-        AppContext.BaseDirectory.Replace(Path.Combine("tests", "Libraries", "Orleans.Replication.Tests"), Path.Combine("samples", "ShoppingCart"), StringComparison.Ordinal),
+        AppContext.BaseDirectory.Replace(
+            Path.Combine("tests", "Libraries", "Orleans.Replication.Tests"), Path.Combine("samples", "ShoppingCart"), StringComparison.Ordinal),
         "ShoppingCart.dll");
 
     [Theory]

@@ -73,7 +73,12 @@ public sealed class AdminProtocolTests
     private static async Task<Libp2pStream> AskAsync(Libp2pHost caller, PeerId silo, string token)
     {
         var stream = await caller.NewStreamAsync(silo, new ProtocolId(RpcExchange<AdminResponse>.Protocol), Cancelled);
-        await stream.Output.WriteAsync(MessageStream.Frame(new Hello { Version = Hello.CurrentVersion, Speaks = Raft.Model.ClusterVersions.Newest, Token = RpcToken.Prove(token, caller.PeerId.ToString(), silo.ToString()) }, new AdminRequest { Status = new StatusRequest() }), Cancelled);
+        await stream.Output.WriteAsync(MessageStream.Frame(new Hello
+        {
+            Version = Hello.CurrentVersion,
+            Speaks = Raft.Model.ClusterVersions.Newest,
+            Token = RpcToken.Prove(token, caller.PeerId.ToString(), silo.ToString()),
+        }, new AdminRequest { Status = new StatusRequest() }), Cancelled);
         return stream;
     }
 
