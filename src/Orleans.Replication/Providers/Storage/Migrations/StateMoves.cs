@@ -5,6 +5,7 @@ using Orleans.Replication.Cluster.Migrations;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Model;
+using Orleans.Replication.Providers.Storage.Migrations.Upgrade;
 using Orleans.Replication.Serialization.Values;
 using Orleans.Runtime;
 

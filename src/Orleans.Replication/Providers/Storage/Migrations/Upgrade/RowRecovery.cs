@@ -1,7 +1,7 @@
 using Orleans.Replication.Cluster.Migrations;
 using Orleans.Runtime;
 
-namespace Orleans.Replication.Providers.Storage.Migrations;
+namespace Orleans.Replication.Providers.Storage.Migrations.Upgrade;
 
 /// <summary>
 /// Repairs a move that release 0.2.0 has completed with rows that their grains do not find. It needs no old store, changes
