@@ -26,8 +26,7 @@ internal sealed partial class BackgroundReviews(IServiceProvider services, ILogg
     /// <exception cref="ReplicationUnavailableException">They are not.</exception>
     public async Task RequireRecoveredAsync(StateMoves moves, CancellationToken cancellationToken)
     {
-        if (!moves.InMark.IsUnchecked
-            || (await StoreMoveTable.ReadAsync(moves.Routes, moves.InMark.Name, cancellationToken).ConfigureAwait(false)).IsReviewed
+        if (!await moves.Unchecked.NeedRecoveryAsync(cancellationToken).ConfigureAwait(false)
             || (moves.Routes.HasReplicas && await ShareAsync(moves).WaitAsync(cancellationToken).ConfigureAwait(false)))
             return;
         throw new ReplicationUnavailableException(

@@ -108,9 +108,7 @@ internal sealed class MigrationSteps(StateRecords records, StateMoves moves, Old
     private async Task<bool> AdoptAsync(StateId state, Type type, CancellationToken cancellationToken)
     {
         var row = await moves.AdoptAsync(state, type, cancellationToken).ConfigureAwait(false);
-        if (moves.InMark is { IsUnchecked: true, KeyFormat: { } format } && (row is null
-            ? OldKeys.Mistaken(format, state) is { } key && await moves.Rows.FindAsync(key, cancellationToken).ConfigureAwait(false) is not null
-            : row.Payload is null && row.Owner != state))
+        if (await moves.Unchecked.MayBeRecoveredAsync(state, row, cancellationToken).ConfigureAwait(false))
         {
             await reviews.RequireRecoveredAsync(moves, cancellationToken).ConfigureAwait(false);
             row = await moves.AdoptAsync(state, type, cancellationToken).ConfigureAwait(false);

@@ -35,6 +35,7 @@ internal sealed class StateMoves : IRemovalNotes
         (InMark, OutMark) = (MoveMark.In(Routes, Provider), MoveMark.Out(Routes, Provider));
         Rows = new(name, new(services, route, GrainStorageTable.TableName), InMark, IsTransactional);
         Clears = new(Routes, InMark, options.DeleteStateOnClear);
+        Unchecked = new(this);
         _in = new(() => services.GetKeyedService<StatesMoveIn>(InMark.Name));
         _out = new(() => services.GetKeyedService<StatesMoveOut>(OutMark.Name));
     }
@@ -49,6 +50,8 @@ internal sealed class StateMoves : IRemovalNotes
     public MovedRows Rows { get; }
 
     public ForgottenClears Clears { get; }
+
+    public UncheckedRows Unchecked { get; }
 
     public MoveMark InMark { get; }
 
@@ -128,8 +131,7 @@ internal sealed class StateMoves : IRemovalNotes
     public async Task<bool> NeedsTombstoneAsync(StateId state, CancellationToken cancellationToken) =>
         IsMoving
         || await Rows.FindAsync(state, cancellationToken).ConfigureAwait(false) is not null
-        || (InMark is { IsUnchecked: true, KeyFormat: { } format } && OldKeys.Mistaken(format, state) is { } key
-            && await Rows.FindAsync(key, cancellationToken).ConfigureAwait(false) is not null);
+        || await Unchecked.HasMisplacedAsync(state, cancellationToken).ConfigureAwait(false);
 
     /// <remarks>A row that an operator deletes must not be copied again.</remarks>
     public Task<bool>? NeedsTombstoneAsync(GrainId grain, string name, CancellationToken cancellationToken) =>
@@ -184,12 +186,7 @@ internal sealed class StateMoves : IRemovalNotes
     /// <param name="visit">Receives each page with its verdicts.</param>
     public async Task ReviewAsync(RowCensus census, Func<List<MovedRow>, RowVerdict[], Task>? visit, CancellationToken cancellationToken)
     {
-        if (InMark.IsUnchecked)
-        {
-            var holds = await Clears.HoldsAsync(InMark.Store, cancellationToken).ConfigureAwait(false);
-            await new RowRecovery(Rows, Placement, holds).RunAsync(census, cancellationToken).ConfigureAwait(false);
-        }
-
+        await Unchecked.RecoverAsync(census, cancellationToken).ConfigureAwait(false);
         await foreach (var page in Rows.ScanAsync(cancellationToken).ConfigureAwait(false))
         {
             RowVerdict[] verdicts = [];

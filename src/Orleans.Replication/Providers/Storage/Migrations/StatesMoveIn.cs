@@ -330,7 +330,7 @@ internal sealed class StatesMoveIn : StoreMove, IMoveIn
             (rows, waiting) = (rows + stored.Count, waiting + next.Where((row, i) => row.IsWaiting && verdicts[i] != RowVerdict.Spare).Count());
 
             // The old store has a recovered row under its other key.
-            var unseen = next.Where(row => !IsSeen(row.Key) && !(Mark.IsUnchecked && _moves.Placement.TwinsOf(row.Key).Any(IsSeen)));
+            var unseen = next.Where(row => !IsSeen(row.Key) && !_moves.Unchecked.FormerKeysOf(row.Key).Any(IsSeen));
             await FindVanishedAsync(unseen, pass, cancellationToken).ConfigureAwait(false);
             await pass.Checkpoint(pass, cancellationToken).ConfigureAwait(false);
 
