@@ -17,7 +17,7 @@ public abstract class StateTrigger
     public string Name { get; }
 
     /// <summary>
-    /// The most calls that one silo makes at once, from 1 to 1,000. A call counts until it returns or times out, so grains that
+    /// The most calls that one silo makes at once, from 1 to 1,000. A call counts until its method ends, so grains that
     /// hang delay the other states of this trigger. Repeated calls get at most half of this number. Default: 32.
     /// </summary>
     public int MaxCalls

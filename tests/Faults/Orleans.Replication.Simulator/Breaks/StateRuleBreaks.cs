@@ -62,6 +62,8 @@ internal static class StateRuleBreaks
         {
             Rule = SenderCluster.Delivered,
         },
+        new("trigger: a timeout frees the slot", typeof(RunningCalls), nameof(RunningCalls.Contains), nameof(False),
+            $"{nameof(TriggerCalls)}.{nameof(TriggerCalls.A_method_that_outlasts_its_timeout_keeps_its_slot)}.Stored"),
         new("unique: the entries under way are ignored", typeof(AddedKey), nameof(AddedKey.RequireSingle), nameof(OnlyApplied), "triggers")
         {
             Rule = TriggersWorld.OneOwner,

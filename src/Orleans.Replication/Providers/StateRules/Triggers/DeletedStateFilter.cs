@@ -10,19 +10,19 @@ namespace Orleans.Replication.Providers.StateRules.Triggers;
 /// <summary>
 /// Skips the call of a trigger if its state has no record when the grain's turn comes. The call may have waited behind a
 /// deletion, and the called method would store the state again. Skipping is always safe, because only the index decides
-/// which states are due.
+/// which states are due. Any other call of a trigger counts among the <see cref="RunningCalls"/>.
 /// </summary>
 /// <param name="services">Has the routes to the groups, which a silo with a wrong declaration lacks.</param>
-internal sealed class DeletedStateFilter(IServiceProvider services) : IIncomingGrainCallFilter
+internal sealed class DeletedStateFilter(RunningCalls running, IServiceProvider services) : IIncomingGrainCallFilter
 {
-    /// <summary>Its value in the request context is <c>format | source | group | key of the grain</c>.</summary>
+    /// <summary>Its value in the request context is <c>format | trigger | source | group | key of the grain</c>.</summary>
     private const string Marker = "replication-trigger";
 
     private DataRoutes Routes => field ??= services.GetRequiredService<DataRoutes>();
 
     /// <summary>Marks the calls that the present async method makes from now on.</summary>
-    public static void MarkCalls(StateSource source, GrainId grain, string group) =>
-        RequestContext.Set(Marker, FieldWriter.Record().Rest(source.Key).Text(group).Rest(grain.Key.AsSpan()).ToArray());
+    public static void MarkCalls(string trigger, StateSource source, GrainId grain, string group) =>
+        RequestContext.Set(Marker, FieldWriter.Record().Text(trigger).Rest(source.Key).Text(group).Rest(grain.Key.AsSpan()).ToArray());
 
     /// <inheritdoc/>
     public Task Invoke(IIncomingGrainCallContext context) =>
@@ -35,20 +35,23 @@ internal sealed class DeletedStateFilter(IServiceProvider services) : IIncomingG
     private async Task InvokeMarkedAsync(IIncomingGrainCallContext context, byte[] marker)
     {
         RequestContext.Remove(Marker);
-        var (source, group, grain) = Read(marker);
+        var (trigger, source, group, grain) = Read(marker);
         var isOfTrigger = context.TargetId == grain && context.SourceId is { } caller && caller.IsClient();
-        if (isOfTrigger && !await ExistsAsync(source, group, grain).ConfigureAwait(true))
-            context.Response = Response.Completed;
-        else
+        if (!isOfTrigger)
             await context.Invoke().ConfigureAwait(true);
+        else if (await ExistsAsync(source, group, grain).ConfigureAwait(true))
+            await running.InvokeAsync(trigger, context).ConfigureAwait(true);
+        else
+            context.Response = Response.Completed;
     }
 
-    private static (StateSource Source, string Group, GrainId Grain) Read(byte[] marker)
+    private static (string Trigger, StateSource Source, string Group, GrainId Grain) Read(byte[] marker)
     {
         var reader = FieldReader.Record(marker);
+        var trigger = reader.Text();
         var source = StateSource.Read(ref reader);
         var group = reader.Text();
-        return (source, group, new(source.GrainType, new IdSpan(reader.Rest().ToArray())));
+        return (trigger, source, group, new(source.GrainType, new IdSpan(reader.Rest().ToArray())));
     }
 
     /// <summary>Reads linearizably, without the value. Unlike a single read, a scan also reaches a shard on another silo.</summary>

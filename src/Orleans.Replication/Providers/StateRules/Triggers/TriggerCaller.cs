@@ -4,8 +4,12 @@ using Orleans.Runtime;
 namespace Orleans.Replication.Providers.StateRules.Triggers;
 
 /// <summary>Makes the calls of one trigger, and limits them for all groups that this silo leads. Thread-safe.</summary>
-internal sealed class TriggerCaller(DeclaredTrigger declared, IGrainFactory grains, Counter<long> calls)
+internal sealed class TriggerCaller(DeclaredTrigger declared, IGrainFactory grains, Counter<long> calls, TimeProvider time)
 {
+    /// <summary>A method that runs for this long after its timeout counts as stuck. It must not block the trigger for good.</summary>
+    private static readonly TimeSpan MaxOverrun = TimeSpan.FromMinutes(10);
+
+    private static readonly TimeSpan PauseBetweenQueries = TimeSpan.FromSeconds(1);
     private static readonly string[] OutcomeNames = Array.ConvertAll(Enum.GetNames<TriggerOutcome>(), name => name.ToLowerInvariant());
 
     private long _begun;
@@ -21,7 +25,7 @@ internal sealed class TriggerCaller(DeclaredTrigger declared, IGrainFactory grai
 
     public long EndedCalls => Interlocked.Read(ref _ended);
 
-    /// <summary>Calls a grain, and waits until the call returns or Orleans times it out.</summary>
+    /// <summary>Calls a grain, and waits until its method has ended, also if Orleans times the call out.</summary>
     /// <param name="group">The group with the grain's state.</param>
     /// <returns>The error of the call; null if it has returned.</returns>
     public async Task<Exception?> TryCallAsync(GrainId grain, string group)
@@ -29,9 +33,13 @@ internal sealed class TriggerCaller(DeclaredTrigger declared, IGrainFactory grai
         Interlocked.Increment(ref _begun);
         try
         {
-            DeletedStateFilter.MarkCalls(Index.State.Source, grain, group);
-            await Trigger.CallAsync(grains, grain).ConfigureAwait(false);
+            await CallMarkedAsync(grain, group).ConfigureAwait(false);
             return null;
+        }
+        catch (TimeoutException timeout)
+        {
+            await WaitForMethodAsync(grain).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            return timeout;
         }
         catch (Exception error) when (error is not OutOfMemoryException)
         {
@@ -44,4 +52,19 @@ internal sealed class TriggerCaller(DeclaredTrigger declared, IGrainFactory grai
     }
 
     public void Count(TriggerOutcome outcome) => calls.Add(1, new("trigger", Trigger.Name), new("outcome", OutcomeNames[(int)outcome]));
+
+    private async Task CallMarkedAsync(GrainId grain, string group)
+    {
+        DeletedStateFilter.MarkCalls(Trigger.Name, Index.State.Source, grain, group);
+        await Trigger.CallAsync(grains, grain).ConfigureAwait(false);
+    }
+
+    /// <remarks>Fails if the grain's silo does not answer. The method then counts as ended.</remarks>
+    private async Task WaitForMethodAsync(GrainId grain)
+    {
+        var query = grains.GetGrain<IRunningCallQuery>(grain);
+        var began = time.GetTimestamp();
+        while (time.GetElapsedTime(began) < MaxOverrun && await query.IsRunning(Trigger.Name).ConfigureAwait(false))
+            await Task.Delay(PauseBetweenQueries, time).ConfigureAwait(false);
+    }
 }

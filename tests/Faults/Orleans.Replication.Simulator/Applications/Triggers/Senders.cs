@@ -93,6 +93,10 @@ internal interface ISender : IGrainWithStringKey
     [ResponseTimeout("01:00:00")]
     Task Send(bool isTimed);
 
+    /// <summary>Like <see cref="Send"/> for the letters without a time, but the caller gives up after two seconds.</summary>
+    [ResponseTimeout("00:00:02")]
+    Task SendImpatiently();
+
     /// <summary>Commits a letter, and clears the state a second later. The call of the trigger waits behind this one.</summary>
     Task PostAndClear(Letter letter);
 
@@ -132,6 +136,8 @@ internal abstract class SenderBase(Mailbox mailbox) : Grain, ISender
         mailbox.Received.UnionWith(letters.Select(letter => letter.Id));
         await ChangeAsync(state => state with { Outbox = [.. state.Outbox.Except(letters)] });
     }
+
+    public Task SendImpatiently() => Send(isTimed: false);
 
     public async Task PostAndClear(Letter letter)
     {

@@ -11,6 +11,12 @@ internal static class TriggerCalls
         Shards,
     }
 
+    internal enum Kind
+    {
+        Stored,
+        Replicated,
+    }
+
     internal enum Zone
     {
         East,
@@ -55,6 +61,33 @@ internal static class TriggerCalls
         it.Mailbox.Refused.Clear();
         await it.RequireDeliveredAsync();
         await it.RequireAsync(async () => $"[{await it.FindAlarmAsync()}]", "[]");
+    }
+
+    [Scenario]
+    public static async Task A_method_that_outlasts_its_timeout_keeps_its_slot(Simulation sim, Kind kind)
+    {
+        var type = kind == Kind.Stored ? Senders.Stored : Senders.Replicated;
+        var it = await StartImpatientAsync(sim, type);
+        for (var number = 0; number < 8; number++)
+            await it.PostAsync(Grain(number, type), refusal: Misbehaviour.IsSlow);
+
+        await it.RequireDeliveredAsync();
+        sim.Require(it.Mailbox.MostRunning == 2, $"{it.Mailbox.MostRunning} methods ran at once.");
+    }
+
+    [Scenario]
+    public static async Task A_method_that_never_ends_does_not_block_its_trigger_for_good(Simulation sim)
+    {
+        var it = await StartImpatientAsync(sim, Senders.Stored, silos: 1);
+        await it.PostAsync(Grain(1), refusal: Misbehaviour.Hangs);
+        await it.PostAsync(Grain(2), refusal: Misbehaviour.Hangs);
+        var good = await it.PostAsync(Grain(3));
+
+        await sim.Delay(Seconds(500));
+        sim.Require(!it.Mailbox.Received.Contains(good), "A third method has run beside two that hang.");
+        await RequireAlarmAsync(it, "has failed with TimeoutException");
+        await sim.Delay(Seconds(200));
+        sim.Require(it.Mailbox.Received.Contains(good), "The stuck methods still have their slots.");
     }
 
     [Scenario]
@@ -153,6 +186,21 @@ internal static class TriggerCalls
         // The first sweep is over by then, so the commits cause the first calls.
         await sim.Delay(Seconds(2));
         await Task.WhenAll(Enumerable.Range(0, count).Select(number => it.PostAsync(Grain(number), delay, kind)));
+        return it;
+    }
+
+    /// <summary>Starts silos with a trigger that has two slots, and whose calls time out after two seconds.</summary>
+    private static async Task<SenderCluster> StartImpatientAsync(Simulation sim, string type, int silos = 3)
+    {
+        var trigger = new StateTrigger<Sender, ISender>(
+            "impatient", type, Senders.State, when: state => state.Outbox.Length > 0, call: grain => grain.SendImpatiently())
+        {
+            MaxCalls = 2,
+        };
+        var it = await SenderCluster.StartAsync(
+            sim, SenderRules.None, settings => settings with { Silos = silos, More = silo => silo.AddStateTrigger(trigger) });
+        await it.RequireDeliveredAsync();
+        await sim.Delay(Seconds(2));
         return it;
     }
 
