@@ -77,6 +77,8 @@ internal sealed class ImportCommand : WritingCommand
         RefuseDuplicates(keys, arguments);
         if (arguments.GetValue(_check))
         {
+            if (keys is not null)
+                await DuplicateKeys.NoteExistingAsync(client, text => Note(arguments, text), cancellationToken).ConfigureAwait(false);
             var refused = request.IfUnchanged ? check.Existing.Count : 0;
             report.Write(
                 new { check.Entries, Existing = check.Existing.Count, Written = 0 },

@@ -89,6 +89,22 @@ internal static class DuplicateKeys
         }
     }
 
+    /// <summary>For a command that only checks: lists the duplicates from before, because they decide its later exit code too.</summary>
+    public static async Task NoteExistingAsync(AdminClient client, Action<string> note, CancellationToken cancellationToken)
+    {
+        var indexes = await ListIndexesAsync(client, cancellationToken).ConfigureAwait(false);
+        foreach (var index in indexes.Where(one => one is { IsUnique: true, Phase: "ready" }))
+        {
+            var found = await ListAsync(client, index.Name, cancellationToken).Take(MaxShown).ToListAsync(cancellationToken)
+                .ConfigureAwait(false);
+            if (found.Count == 0)
+                continue;
+            note($"Several stored states have the same key of the unique index '{index.Name}' already. Unless the input corrects "
+                + "them, the import writes its states, and then exits with 1.");
+            found.ForEach(one => note($"  {one.Key}  {one.Grain}"));
+        }
+    }
+
     private static async Task<bool> CheckAsync(
         AdminClient client, IndexStatus index, Action<string> note, CancellationToken cancellationToken)
     {

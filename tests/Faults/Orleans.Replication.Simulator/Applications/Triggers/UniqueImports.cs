@@ -90,6 +90,8 @@ internal sealed class UniqueImports(SenderCluster it, string type)
         var twice = await test.WriteAsync("1=x 2=x");
         await test.RequireDoneAsync($"import {twice} --allow-duplicates", "1=x 2=x");
 
+        var check = await test.RunAsync($"import {twice} --overwrite --check");
+        sim.Require(check.Says("and then exits with 1") && check.Says($"\"x\"  {test.GrainOf(2)}"), $"{check}");
         var again = await test.RunAsync($"import {twice} --overwrite");
         sim.Require(again.ExitCode == 1 && again.Says("The states are written, but several"), $"{again}");
         await test.RequireRefusalAsync($"import {await test.WriteAsync("1=y 3=x")} --overwrite", "x", 2, 3);
