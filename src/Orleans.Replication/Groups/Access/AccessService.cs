@@ -144,7 +144,10 @@ internal sealed class AccessService(
             return;
         var isSilo = request is
         { Propose.Table: not ("" or IStatesTable.TableName or ICollectionsTable.TableName or ReadLeaseTable.TableName) };
-        if (isSilo)
+
+        // A starting silo reads the members first. Orleans would repeat its refused write for minutes, and then report no cause.
+        var readsMembers = request.Scan is { Table: AccessClient.ProbedTable, Ranges.Count: > 0 };
+        if (isSilo || readsMembers)
             call.RequireVersion(call.Group.ClusterVersion, "The calling silo");
         else if (call.Group.Replica is { } replica)
             call.RequireVersion(replica.Versions.Table.LayoutOf(IStatesTable.TableName), "The states have a new format. The client");

@@ -48,7 +48,7 @@ public sealed class ClusterVersionTests
     }
 
     [Fact]
-    [Trait("Takes", "long")]
+    [Trait("Takes", "medium")]
     public async Task An_older_silo_without_a_replica_holds_the_version_back_and_is_refused_after_the_rise()
     {
         await using var cluster = await SiloCluster.CreateAsync(1, Configure);
@@ -101,6 +101,10 @@ public sealed class ClusterVersionTests
             await log.AppendAsync(1, Cancelled);
             var listed = client.Services.GetRequiredService<IStateListing>().ListAsync(new StateFilter { KeyPrefix = "b" }, Cancelled);
             Assert.Equal(2, await listed.CountAsync(Cancelled));
+
+            // The health checks of a client send this request.
+            var probe = new ScanRequest { Table = AccessClient.ProbedTable };
+            Assert.Empty(await client.Services.GetRequiredService<AccessClient>().ScanAsync(ReplicationGroups.Default, probe, Cancelled));
         }
         finally
         {
