@@ -112,9 +112,6 @@ public sealed class GroupTransaction
     /// Adds a step that runs an operation on the state. If it returns false, the transaction changes nothing, and its
     /// result has <see cref="TransactionResult.CancelledBy"/>. If it throws, the whole transaction is rejected.
     /// </summary>
-    /// <remarks>
-    /// A leader of a release before 0.5.0 refuses the whole transaction with <see cref="OperationNotYetAvailableException"/>.
-    /// </remarks>
     public GroupTransaction ApplyOrCancel<TState>(StateReference<TState> state, IReplicatedOperation<TState, bool> operation) =>
         Apply(state, operation).CancelIfFalse();
 
@@ -197,7 +194,6 @@ public sealed class GroupTransaction
     /// Adds a step that runs an operation on a dictionary. If it returns false, the transaction changes nothing, and its
     /// result has <see cref="TransactionResult.CancelledBy"/>. If it throws, the whole transaction is rejected.
     /// </summary>
-    /// <inheritdoc cref="ApplyOrCancel{TState}" path="/remarks"/>
     public GroupTransaction ApplyOrCancel<TKey, TValue>(
         DictionaryReference<TKey, TValue> dictionary, IDictionaryOperation<TKey, TValue, bool> operation) =>
         Apply(dictionary, operation).CancelIfFalse();

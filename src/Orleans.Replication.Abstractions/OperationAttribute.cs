@@ -118,7 +118,6 @@ public static class OperationExtensions
     /// Adds a step that runs a method of the state. If it returns false, the transaction changes nothing, and its result
     /// has <see cref="TransactionResult.CancelledBy"/>. If it throws, the whole transaction is rejected.
     /// </summary>
-    /// <inheritdoc cref="GroupTransaction.ApplyOrCancel{TState}" path="/remarks"/>
     /// <exception cref="ArgumentException">
     /// The lambda is not one call of a valid operation, or an argument uses the state.
     /// </exception>

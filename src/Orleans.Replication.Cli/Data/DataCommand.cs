@@ -37,7 +37,7 @@ internal abstract class DataCommand : RemoteCommand
     protected static void Note(ParseResult arguments, string text) =>
         arguments.InvocationConfiguration.Error.WriteLine(DataFiles.Printable(text));
 
-    /// <summary>Prints the nearest known names, if there are any. A silo of an earlier release sends none.</summary>
+    /// <summary>Prints the nearest known names, if there are any.</summary>
     protected static void NoteAdvice(ParseResult arguments, string advice)
     {
         if (advice.Length > 0)

@@ -5,7 +5,7 @@ internal sealed class UnindexableStateException(string message, Exception? cause
 {
     /// <summary>
     /// The ticket of a write that only copies existing data, as a migration does. It is not refused: the index skips the
-    /// state. Leaders before cluster version 5 know no tickets, so send it only after a refusal.
+    /// state.
     /// </summary>
     public static readonly ReadOnlyMemory<byte> CopyTicket = new byte[] { 0 };
 

@@ -15,7 +15,7 @@ internal sealed class UndeclaredStatesAttribute : Attribute;
 
 /// <summary>
 /// The replicated states that the grain classes of the cluster declare. Each silo publishes its own in its manifest, so a
-/// client knows them without the classes. Silos of release 0.3.0 publish none, and their classes count as unknown. Thread-safe.
+/// client knows them without the classes. Thread-safe.
 /// </summary>
 /// <param name="services">The manifest is made from this object, so it cannot be a parameter.</param>
 internal sealed class ClusterDeclarations(IServiceProvider services) : IGrainPropertiesProvider
@@ -84,8 +84,8 @@ internal sealed class ClusterDeclarations(IServiceProvider services) : IGrainPro
     public StateReference<TState> ReferenceOf<TState>(GrainId grain)
     {
         var declared = Find(grain) ?? throw new ReplicationConfigurationException(
-            $"No running silo has published the states of the grain class '{grain.Type}'. Start a silo with that class and "
-            + "release 0.4.0 or later, or create the StateReference with the name of the state.");
+            $"No running silo has published the states of the grain class '{grain.Type}'. Start a silo with that class, "
+            + "or create the StateReference with the name of the state.");
         return declared.Where(one => Fits(one, typeof(IReplicatedState<TState>)))
             .DistinctBy(one => (one.Name, one.Group)).ToList() is [var only]
             ? new(grain, only.Name, only.Group)
