@@ -119,6 +119,19 @@ public sealed class SettingDoubtsTests : IDisposable
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
+    public async Task An_existing_cluster_keeps_a_random_secret_that_contains_brackets()
+    {
+        await using (var founder = Create(0, $"AdminToken={Secret}"))
+            await founder.StartAsync(Cancelled);
+
+        await using var existing = Create(0, "AdminToken=x9$(k)Qm2%7Lp4Zr8Vb1Nc6Hd3Jf5Tg0Wy");
+        await existing.StartAsync(Cancelled);
+
+        Assert.Equal(HealthStatus.Degraded, (await CheckAsync(existing)).Status);
+    }
+
+    [Fact]
     [Trait("Takes", "long")]
     public async Task Contradictory_voters_are_refused_also_with_data()
     {
