@@ -1,11 +1,13 @@
 using System.Text;
+using Orleans.Replication.Model;
 using Orleans.Replication.Network.Rpc;
 
 namespace Orleans.Replication.Cli;
 
 /// <summary>
 /// Reads the admin token. A silo uses the exact text that it gets from a file, and this text depends on the way: Kubernetes
-/// passes all bytes, .NET drops a byte order mark and one line end, and a shell drops all line ends. The tool tries each.
+/// passes all bytes, .NET drops a byte order mark and one line end, and a shell drops all line ends. The tool tries each,
+/// and also the text without quotes, because <c>echo</c> on Windows writes them into the file.
 /// </summary>
 internal static class TokenText
 {
@@ -20,7 +22,7 @@ internal static class TokenText
         return new(Name, [.. Forms(text), .. Forms(bytes)]);
     }
 
-    public static RpcToken Read(string text) => new(Name, text, text.Trim());
+    public static RpcToken Read(string text) => new(Name, Forms(text));
 
-    private static string[] Forms(string text) => [text.Trim(), text, text.EndsWith('\n') ? text[..^1] : text];
+    private static string[] Forms(string text) => [text.Trim(), text, text.EndsWith('\n') ? text[..^1] : text, SettingText.Clean(text)];
 }

@@ -236,6 +236,11 @@ internal sealed class FileSummary
         {
             throw new ArgumentException(DamagedGzip, error);
         }
+        catch (DecoderFallbackException error)
+        {
+            // The decoder reads ahead, so the line is not known.
+            throw new ArgumentException("The input is cut off within a character, or is damaged. Export or copy it again.", error);
+        }
         catch (Exception error) when (error is FormatException or ArgumentException or UnreadableStateException)
         {
             throw new ArgumentException($"Line {number}: {error.Message}", error);

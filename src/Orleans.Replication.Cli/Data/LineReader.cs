@@ -79,7 +79,7 @@ internal sealed class LineReader(Stream source)
                 $"It has a trailing comma before {place}. Remove that comma.",
             _ when error.LineNumber == 0 && text[position..] is [(byte)'\r' or (byte)'\n', ..] =>
                 "The line ends within a value. It is cut off, or a closing quote is missing.",
-            _ => $"JSON does not allow {place}. Check the quotes, commas and brackets there, and remove comments.",
+            _ => $"The JSON is invalid at {place}. Check the quotes, commas and brackets there, and remove comments.",
         };
         return new($"It is not one whole JSON object. {cause}", error);
     }

@@ -34,6 +34,17 @@ public sealed class ToolInputTests(ValuesSilo shared)
     }
 
     [Fact]
+    public async Task A_token_file_with_quotes_gives_access()
+    {
+        var token = await File.ReadAllTextAsync(_silo.At[^1], TestContext.Current.CancellationToken);
+        var quoted = Save(Encoding.UTF8.GetBytes($"\"{token}\" \r\n"));
+
+        var (exitCode, text) = await Tool.RunAsync(["settings", .. _silo.At[..^1], quoted]);
+
+        Assert.True(exitCode == 0, text);
+    }
+
+    [Fact]
     public async Task Input_that_is_cut_off_or_past_a_limit_is_refused_with_its_line()
     {
         const string Entry = "{\n\"grain\":\"page/refused\",\"name\":\"text\",\"value\":{\"Text\":\"a\"}\n}";
@@ -45,6 +56,7 @@ public sealed class ToolInputTests(ValuesSilo shared)
         await _silo.FailAsync(2, "1024 levels", "import", _silo.Save($"{{\"value\":{new string('[', 2000)}{new string(']', 2000)}}}"));
         await _silo.FailAsync(2, "not one whole", "import", _silo.Save("{\"etag\":1", "2}"));
         await _silo.FailAsync(2, "UTF-16 without a byte order mark", "import", Save(Encoding.Unicode.GetBytes(Entry)));
+        await _silo.FailAsync(2, "cut off", "import", Save(Encoding.Unicode.GetBytes($"\uFEFF{Entry}")[..^1]));
         await _silo.FailAsync(2, "not UTF-8", "import", Save(Encoding.Latin1.GetBytes("""{"grain":"page/ü"}""")));
 
         // A setting of the tool's process finds this.
