@@ -66,12 +66,6 @@ public sealed class AccountGrain([PersistentState("account")] IPersistentState<A
             account.State = former;
             throw;
         }
-        catch
-        {
-            // The write may have happened. The next activation reads what is stored.
-            DeactivateOnIdle();
-            throw;
-        }
     }
 }
 

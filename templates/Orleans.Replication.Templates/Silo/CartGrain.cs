@@ -19,7 +19,7 @@ public sealed class CartGrain([PersistentState("cart")] IPersistentState<Cart> c
             await this.RegisterOrUpdateReminder(Expiry, dueTime: TimeSpan.FromDays(1), period: TimeSpan.FromHours(1));
 
         cart.State.Items.Add(item);
-        await SaveAsync();
+        await cart.WriteStateAsync();
         return cart.State.Items.Count;
     }
 
@@ -30,20 +30,6 @@ public sealed class CartGrain([PersistentState("cart")] IPersistentState<Cart> c
         await cart.ClearStateAsync();
         if (await this.GetReminder(reminderName) is { } reminder)
             await this.UnregisterReminder(reminder);
-    }
-
-    private async Task SaveAsync()
-    {
-        try
-        {
-            await cart.WriteStateAsync();
-        }
-        catch
-        {
-            // The state in memory has a change that may not be stored. The next activation reads what is stored.
-            DeactivateOnIdle();
-            throw;
-        }
     }
 }
 

@@ -79,6 +79,7 @@ internal static class Breaks
         .. ActivationBreaks.All,
         .. StoppingCallBreaks.All,
         .. ContractBreaks.All,
+        .. FailedWriteBreaks.All,
         .. RolloutBreaks.All,
         new("an unknown outcome is a refusal", typeof(PendingCommand), nameof(PendingCommand.InDoubt), nameof(Zero)),
         new("watches get no signal", typeof(RecordWatches), nameof(RecordWatches.Signal), nameof(Nothing)),

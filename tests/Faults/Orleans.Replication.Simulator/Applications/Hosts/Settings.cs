@@ -168,6 +168,7 @@ internal sealed record Settings(OtherStore OldStore, OtherStore NextStore)
             silo.Services.AddSingleton<IBackupStore>(Points);
         Declarations.AddTo(silo, this);
         Senders.AddTo(silo, this);
+        silo.Services.PostConfigure<GrainTypeOptions>(types => types.Classes.ExceptWith(BasketKeeper.Classes));
         if (RefusesStrangers)
             silo.AddIncomingGrainCallFilter(RefuseStranger);
         if (CallsOverLibp2p)
