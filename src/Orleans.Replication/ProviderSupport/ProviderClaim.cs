@@ -12,6 +12,9 @@ namespace Orleans.Replication.ProviderSupport;
 /// <param name="Read">Reads the provider's options. This may create services that need the grain manifest.</param>
 internal sealed record ProviderClaim(string Name, Func<IServiceProvider, CatalogEntry> Read)
 {
+    public static bool IsAdded(IServiceCollection services, string kind, string name) => services.Any(service =>
+        service.ServiceType == typeof(ProviderClaim) && (service.ImplementationInstance as ProviderClaim)?.Name == DataNames.Of(kind, name));
+
     /// <summary>Makes the silo compare the group of a provider with the catalog.</summary>
     /// <param name="kind">The kind of provider (<see cref="DataNames"/>).</param>
     /// <param name="name">The name of the provider and of its options; empty if a silo has only one of this kind.</param>

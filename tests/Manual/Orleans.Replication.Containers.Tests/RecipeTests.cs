@@ -17,6 +17,8 @@ namespace Orleans.Replication.Containers.Tests;
 /// <summary>The Dockerfile, the Compose file and the Kubernetes manifest of samples/Containers are valid, and agree with each other and with the application.</summary>
 public sealed partial class RecipeTests
 {
+    private const string Endpoints = "src/Orleans.Replication.Dashboard/ReplicationWebExtensions.cs";
+
     private static readonly string Root = AppContext.BaseDirectory[..AppContext.BaseDirectory.IndexOf("/tests/", StringComparison.Ordinal)];
     private static readonly string Dockerfile = Read("Dockerfile");
 
@@ -49,7 +51,7 @@ public sealed partial class RecipeTests
         foreach (var probe in new[] { Container.LivenessProbe, Container.ReadinessProbe })
         {
             Assert.Equal("http", probe.HttpGet.Port.Value);
-            Assert.Contains($"MapHealthChecks(\"{probe.HttpGet.Path}\"", File.ReadAllText(Path.Combine(Root, "templates/Orleans.Replication.Templates/Silo/Program.cs")), StringComparison.Ordinal);
+            Assert.Contains($"MapHealthChecks(\"{probe.HttpGet.Path}\"", File.ReadAllText(Path.Combine(Root, Endpoints)), StringComparison.Ordinal);
         }
     }
 

@@ -1,11 +1,14 @@
 using Microsoft.AspNetCore.Http;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Hosting.Internal;
 using Microsoft.Extensions.Logging.Abstractions;
+using Orleans.Replication.Dashboard;
 using Orleans.Storage;
 
 namespace Orleans.Replication.Samples.Tests;
 
-/// <summary>The status with which the template answers a failed save. build/first-hour.sh causes real failures.</summary>
+/// <summary>The status with which a web application answers a failed save. build/first-hour.sh causes real failures.</summary>
 public sealed class FailureFilterTests
 {
     [Fact]
@@ -31,9 +34,10 @@ public sealed class FailureFilterTests
     {
         var lifetime = new ApplicationLifetime(NullLogger<ApplicationLifetime>.Instance);
         lifetime.NotifyStarted();
-        var request = EndpointFilterInvocationContext.Create(new DefaultHttpContext());
+        await using var services = new ServiceCollection().AddSingleton<IHostApplicationLifetime>(lifetime).BuildServiceProvider();
+        var request = EndpointFilterInvocationContext.Create(new DefaultHttpContext { RequestServices = services });
 
-        var answer = await new FailureFilter(lifetime).InvokeAsync(request, _ => throw error);
+        var answer = await FailureFilter.InvokeAsync(request, _ => throw error);
 
         return Assert.IsAssignableFrom<IStatusCodeHttpResult>(answer).StatusCode;
     }

@@ -9,7 +9,7 @@ namespace Orleans.Hosting;
 public static partial class RaftReplicationExtensions
 {
     /// <summary>
-    /// Adds health checks. They also work in silos and clients without replicas.
+    /// Adds health checks. They also work in silos and clients without replicas. Of several calls, the last one counts.
     /// Each is named <c>raft-replication-NAME</c>. Those with the tag <c>live</c> fail only when a restart or a repair can help.
     /// Those with the tag <c>ready</c> fail while the silo should get no calls, or a rollout must wait. The tag
     /// <c>established</c> means "has been ready, and is live". Use it on a platform such as ECS, which replaces a silo that fails
@@ -29,16 +29,26 @@ public static partial class RaftReplicationExtensions
         foreach (var alarm in Alarms.Checked)
         {
             builder.Services.TryAddKeyedSingleton(alarm.Name, (services, _) => alarm.CreateRunner(services));
-            builder.Add(alarm.ToRegistration(failureStatus));
+            Replace(builder, alarm.ToRegistration(failureStatus));
         }
 
         // It only combines other checks, so it is not an alarm of its own.
         const string Established = EstablishedCheck.Name;
         builder.Services.TryAddKeyedSingleton(Established, (services, _) => CreateEstablishedRunner(services));
-        return builder.Add(new(
+        Replace(builder, new(
             $"raft-replication-{Established}", services => services.GetRequiredKeyedService<CheckRunner>(Established), failureStatus,
             [Established]));
+        return builder;
     }
+
+    /// <summary>The health service refuses two checks with one name.</summary>
+    private static void Replace(IHealthChecksBuilder builder, HealthCheckRegistration check) =>
+        builder.Services.Configure<HealthCheckServiceOptions>(options =>
+        {
+            if (options.Registrations.FirstOrDefault(other => other.Name == check.Name) is { } earlier)
+                options.Registrations.Remove(earlier);
+            options.Registrations.Add(check);
+        });
 
     private static CheckRunner CreateEstablishedRunner(IServiceProvider services)
     {

@@ -78,6 +78,8 @@ public static class RaftGrainDirectoryServiceCollectionExtensions
     {
         ArgumentNullException.ThrowIfNull(services);
         services.AddProviderOptions("Grain directory", name, configureOptions, options => options.Group, canShard: true);
+        if (ProviderClaim.IsAdded(services, DataNames.Directory, name))
+            return services;
         ProviderClaim.Add<RaftGrainDirectoryOptions>(services, DataNames.Directory, name, options => options.Group);
         ShutdownLimit.AddTo(services);
         LeaseHosting.AddTo(services);

@@ -1,17 +1,23 @@
+using Microsoft.AspNetCore.Http;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+using Orleans.Runtime;
 using Orleans.Runtime.Messaging;
 using Orleans.Storage;
 
-// Tells the caller what has happened to its write. After 400, 409 or 503, nothing was written. After 504, that is unknown.
-// This holds for a request with one write. With several, the earlier ones have happened.
-public sealed class FailureFilter(IHostApplicationLifetime lifetime) : IEndpointFilter
+namespace Orleans.Replication.Dashboard;
+
+/// <summary>Turns the error of a write into a status code that states whether the write has happened.</summary>
+internal static class FailureFilter
 {
-    public async ValueTask<object?> InvokeAsync(EndpointFilterInvocationContext context, EndpointFilterDelegate next)
+    public static async ValueTask<object?> InvokeAsync(EndpointFilterInvocationContext context, EndpointFilterDelegate next)
     {
+        var lifetime = context.HttpContext.RequestServices.GetRequiredService<IHostApplicationLifetime>();
         if (!lifetime.ApplicationStarted.IsCancellationRequested || lifetime.ApplicationStopping.IsCancellationRequested)
             return Problem(context, "The silo is starting or stopping.", StatusCodes.Status503ServiceUnavailable);
         try
         {
-            return await next(context);
+            return await next(context).ConfigureAwait(false);
         }
         catch (Exception error) when (StatusOf(error) is { } status)
         {
@@ -35,7 +41,7 @@ public sealed class FailureFilter(IHostApplicationLifetime lifetime) : IEndpoint
         _ => null,
     };
 
-    // An operation refuses a request with one of these, or with a type of your own. The leading silo logs the stack of a bug.
+    // An operation refuses a request with one of these, or with a type of the application. The leading silo logs the stack of a bug.
     private static bool IsBug(OperationRejectedException rejection) => rejection.IsCausedBy<SystemException>()
         && !rejection.IsCausedBy<ArgumentException>() && !rejection.IsCausedBy<InvalidOperationException>()
         && !rejection.IsCausedBy<OverflowException>() && !rejection.IsCausedBy<FormatException>();
