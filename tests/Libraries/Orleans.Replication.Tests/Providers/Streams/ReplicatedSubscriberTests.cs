@@ -78,11 +78,13 @@ public sealed class ReplicatedSubscriberTests(ReplicatedSubscriberTests.Cluster 
     }
 
     [Fact]
-    public async Task Only_a_silo_with_streams_filters_its_calls()
+    public async Task Only_a_silo_with_streams_has_their_two_call_filters()
     {
         await using var plain = new WithoutStreams();
         await plain.InitializeAsync();
-        Assert.Equal((2, 0), (CountFilters(cluster), CountFilters(plain)));
+
+        // Both silos also have the filter of grain storage.
+        Assert.Equal((3, 1), (CountFilters(cluster), CountFilters(plain)));
 
         static int CountFilters(TestSilos silos)
         {
