@@ -126,7 +126,7 @@ internal sealed class Upgrader(
     /// </summary>
     private async Task LingerAsync(SecureConnection secured, CancellationToken cancellationToken)
     {
-        using var limit = new CancellationTokenSource(TimeSpan.FromSeconds(1), swarm.Time);
+        using var limit = new CancellationTokenSource(YamuxSession.RefusalLinger, swarm.Time);
         using var either = CancellationTokenSource.CreateLinkedTokenSource(limit.Token, cancellationToken);
         while (!either.IsCancellationRequested
             && await secured.Input.ReadAsync(either.Token).ConfigureAwait(false) is { IsCompleted: false } read)

@@ -9,6 +9,12 @@ namespace Orleans.Replication.Libp2p.Yamux;
 /// </summary>
 internal sealed partial class YamuxSession
 {
+    /// <summary>How long a refused peer may take to close. Otherwise its next write may fail before it has read the reason.</summary>
+    internal static readonly TimeSpan RefusalLinger = TimeSpan.FromSeconds(1);
+
+    /// <summary>True if the session began to close before its start. The peer does not expect that, and may still write.</summary>
+    private bool _isRefusing;
+
     /// <summary>
     /// Ends the session in order: sends the flushed data of all streams, as far as their windows allow, then a go-away with this code. Streams that
     /// are still open then fail on both sides, so call it when they are no longer needed. Waits until the transport is released.
@@ -42,6 +48,7 @@ internal sealed partial class YamuxSession
             if (!IsOver && !_isClosing)
             {
                 _isClosing = true;
+                _isRefusing = _running is null;
                 _queue.AddGoAway(code);
             }
 

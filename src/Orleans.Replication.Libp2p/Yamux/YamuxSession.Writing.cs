@@ -71,6 +71,8 @@ internal sealed partial class YamuxSession
 
             if (WriteGoAway(output))
                 await FlushAsync(output).ConfigureAwait(false);
+            if (_isRefusing)
+                await Task.Delay(RefusalLinger, Time, _stopWriting.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             End(error: null, goAway: null);
         }
         catch (Exception e)

@@ -319,6 +319,34 @@ public sealed class YamuxSessionTests
         Assert.Null(peer.Session.Error);
     }
 
+    /// <summary>A dialler pings at once. If that write failed, the dialler would end its session before it has read the reason.</summary>
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task A_refusing_session_reads_on_until_the_peer_closes_or_the_time_is_over(bool peerCloses)
+    {
+        var time = new FakeTimeProvider();
+        await using var peer = RawPeer.StartRefused(YamuxErrorCode.Gated, time);
+        var goAway = await peer.ReadAsync();
+
+        // The connection holds one byte, so each ping waits until the session has read it.
+        for (var ping = 0u; ping < 1_000; ping++)
+            await Deadline.Within(peer.SendAsync(FrameType.Ping, FrameFlags.Syn, 0, ping), "the session to read a ping");
+
+        Assert.Equal((FrameType.GoAway, (uint)YamuxErrorCode.Gated), (goAway.Type, goAway.Length));
+        Assert.False(peer.Session.Closed.IsCancellationRequested);
+        if (peerCloses)
+            peer.FinishSending();
+        var end = peer.ReadToEndAsync();
+        while (!peerCloses && !end.IsCompleted)
+        {
+            time.Advance(TimeSpan.FromMilliseconds(100));
+            await Task.WhenAny(end, Task.Delay(10, _cancellation));
+        }
+
+        await end;
+    }
+
     [Fact]
     public async Task Closing_times_out_when_the_peer_reads_nothing()
     {

@@ -34,6 +34,16 @@ internal sealed class RawPeer : IAsyncDisposable
         return new(pipes.B, session);
     }
 
+    /// <summary>Starts a session that refuses this peer.</summary>
+    public static RawPeer StartRefused(YamuxErrorCode code, TimeProvider time)
+    {
+        var pipes = new PipePair(capacityBytes: 1);
+        var session = new YamuxSession(pipes.A, initiator: false, new(), NullLogger.Instance, time);
+        session.BeginClose(code);
+        session.Start();
+        return new(pipes.B, session);
+    }
+
     public Task SendAsync(FrameType type, FrameFlags flags, uint streamId, uint length, ReadOnlyMemory<byte> body = default)
     {
         new FrameHeader(type, flags, streamId, length).Write(_pipe.Output.GetSpan(FrameHeader.Size));
