@@ -228,7 +228,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }}: Settings need attention."
-          description: "Correct the named settings, and restart the silos one at a time. To change the default grain directory, stop all silos. See docs/repair/alarms.md#settings-and-clocks"
+          description: "Correct the named settings, and restart the silos one at a time. See docs/repair/alarms.md#settings-and-clocks"
 
       - alert: ReplicationNoLeader
         expr: orleans_replication_raft_leader_known == 0

@@ -39,7 +39,9 @@ internal sealed class ClaimSource(IServiceProvider services) : SiloProperties, I
         .. Grains,
     ];
 
-    private IEnumerable<ProviderClaim> Providers => services.GetServices<ProviderClaim>().DistinctBy(provider => provider.Name);
+    private IEnumerable<ProviderClaim> Providers => services.GetServices<ProviderClaim>()
+        .Where(provider => provider.IsUsed?.Invoke(services) != false)
+        .DistinctBy(provider => provider.Name);
 
     private bool HasReplicas => services.GetRequiredService<IServiceProviderIsService>().IsService(typeof(IReplicationHost));
 

@@ -13,7 +13,7 @@ public static partial class RaftReplicationExtensions
     /// <remarks>
     /// Without options, a single silo runs, for development. A cluster needs <see cref="RaftReplicationOptions.Discovery"/>,
     /// <see cref="RaftReplicationOptions.ClusterSecret"/> and a data folder. For a silo without a replica, call
-    /// <see cref="UseRemoteRaftReplication"/> first. If a running cluster has another grain directory, stop all silos to switch.
+    /// <see cref="UseRemoteRaftReplication"/> first.
     /// </remarks>
     /// <param name="builder">The silo.</param>
     /// <param name="configure">Sets options. Runs after the configuration is bound.</param>
@@ -25,7 +25,7 @@ public static partial class RaftReplicationExtensions
             builder.AddRaftReplication();
         if (configure is not null)
             builder.Services.Configure(configure);
-        builder.UseRaftClustering().UseRaftGrainDirectoryAsDefault().AddRaftGrainStorageAsDefault().UseRaftReminderService();
+        builder.UseRaftClustering().AddRaftGrainStorageAsDefault().UseRaftReminderService();
         builder.Services.AddHealthChecks().AddRaftReplicationHealthChecks();
         return builder;
     }

@@ -10,6 +10,7 @@ using Orleans.Replication.Hosting;
 using Orleans.Replication.Hosting.Health;
 using Orleans.Replication.Internals;
 using Orleans.Replication.Lifecycle;
+using Orleans.Replication.Providers.GrainDirectories;
 using Orleans.Replication.Providers.Placement;
 using Orleans.Replication.Providers.StateRules;
 using Orleans.Replication.Raft;
@@ -78,7 +79,7 @@ public static partial class RaftReplicationExtensions
             ShutdownLimit.AddTo(services);
             SiloHost.AddTo(services);
             SiloPings.AddTo(services);
-            MixedDirectories.AddTo(services);
+            SameDirectory.AddTo(services);
             LocalBuild.AddTo(services, hasReplicas: false);
             CopyNotices.AddTo(services);
             services.AddSingleton<IGrainPropertiesProvider, WorkerPeriod.Publisher>();

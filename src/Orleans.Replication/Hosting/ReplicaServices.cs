@@ -21,6 +21,7 @@ using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Network.Rpc;
 using Orleans.Replication.Network.Transport;
 using Orleans.Replication.Providers.Clustering.Connections;
+using Orleans.Replication.Providers.GrainDirectories;
 using Orleans.Replication.Providers.Placement;
 using Orleans.Replication.Providers.States;
 using Orleans.Replication.Providers.States.Collections;
@@ -81,7 +82,7 @@ internal static class ReplicaServices
         SameSettings.AddTo(services);
         services.AddHostedService<AlarmGauge>();
         SiloPings.AddTo(services);
-        MixedDirectories.AddTo(services);
+        SameDirectory.AddTo(services);
         return services;
     }
 

@@ -63,6 +63,9 @@ internal static class ReplicationStages
     /// <summary>Start: comes directly before Orleans validates the connections to all active silos.</summary>
     public const int BeforeValidation = Active - 101;
 
+    /// <summary>Start: each active silo of the membership table has answered, and this silo is not active yet.</summary>
+    public const int AfterValidation = BeforeValidation + 2;
+
     /// <summary>Stop: waits for the answers to forwarded calls.</summary>
     public const int ForwardedCalls = AfterDeactivations - 1;
 

@@ -12,6 +12,9 @@ namespace Orleans.Replication.ProviderSupport;
 /// <param name="Read">Reads the provider's options. This may create services that need the grain manifest.</param>
 internal sealed record ProviderClaim(string Name, Func<IServiceProvider, CatalogEntry> Read)
 {
+    /// <summary>Returns false if the silo has registered the provider only as a default, and does not use it.</summary>
+    public Func<IServiceProvider, bool>? IsUsed { get; init; }
+
     public static bool IsAdded(IServiceCollection services, string kind, string name) => services.Any(service =>
         service.ServiceType == typeof(ProviderClaim) && (service.ImplementationInstance as ProviderClaim)?.Name == DataNames.Of(kind, name));
 
@@ -19,8 +22,10 @@ internal sealed record ProviderClaim(string Name, Func<IServiceProvider, Catalog
     /// <param name="kind">The kind of provider (<see cref="DataNames"/>).</param>
     /// <param name="name">The name of the provider and of its options; empty if a silo has only one of this kind.</param>
     /// <param name="serializer">Returns the format of the records, if the options have no serializer.</param>
+    /// <param name="isUsed">See <see cref="IsUsed"/>.</param>
     public static void Add<TOptions>(
-        IServiceCollection services, string kind, string name, Func<TOptions, string> group, Func<IServiceProvider, string>? serializer = null)
+        IServiceCollection services, string kind, string name, Func<TOptions, string> group, Func<IServiceProvider, string>? serializer = null,
+        Func<IServiceProvider, bool>? isUsed = null)
         where TOptions : class
     {
         services.TryAddSingleton<KnownSets>();
@@ -30,6 +35,9 @@ internal sealed record ProviderClaim(string Name, Func<IServiceProvider, Catalog
             var options = provider.GetRequiredService<IOptionsMonitor<TOptions>>().Get(name);
             var format = (options as IStorageProviderSerializerOptions)?.GrainStorageSerializer?.GetType().ToString() ?? serializer?.Invoke(provider);
             return new() { Name = DataNames.Of(kind, name), Places = { group(options) }, Serializers = { format is null ? [] : new[] { format } } };
-        }));
+        })
+        {
+            IsUsed = isUsed,
+        });
     }
 }

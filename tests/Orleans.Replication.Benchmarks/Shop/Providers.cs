@@ -76,8 +76,12 @@ internal static class Providers
             options.RefuseBreakingChanges = true;
         });
         silo.UseRaftClustering().AddRaftGrainStorageAsDefault().UseRaftReminderService();
+
+        // The option is set by its name, because this program is also built against the last release.
         if (plan.Side == Side.Raft)
             silo.UseRaftGrainDirectoryAsDefault();
+        else
+            silo.UseRaftClustering(options => typeof(RaftClusteringOptions).GetProperty("UseRaftDirectory")?.SetValue(options, false));
     }
 
     private static void AddRedis(ISiloBuilder silo, ShopPlan plan)

@@ -174,8 +174,12 @@ internal sealed record BenchSilo(string Folder, int SiloPort, int GatewayPort, S
                 silo.AddRaftGrainStorage(BinaryStorage, builder => builder.Configure<Serializer>(
                     (options, serializer) => options.GrainStorageSerializer = new OrleansGrainStorageSerializer(serializer)));
                 Hot.RivalStores.AddTo(silo);
+
+                // The option is set by its name, because this program also runs with the libraries of the last release.
                 if (HasRaftDirectory)
                     silo.UseRaftGrainDirectoryAsDefault();
+                else
+                    silo.UseRaftClustering(options => typeof(RaftClusteringOptions).GetProperty("UseRaftDirectory")?.SetValue(options, false));
                 if (Environment.GetEnvironmentVariable(Indexes.Profile.IndexVariable) is not null)
                     silo.AddStateIndex(Indexes.Profile.ByEmail);
                 if (Shards > 0)

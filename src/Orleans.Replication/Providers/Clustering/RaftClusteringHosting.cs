@@ -17,6 +17,7 @@ using Orleans.Replication.Providers.Clustering;
 using Orleans.Replication.Providers.Clustering.Connections;
 using Orleans.Replication.Providers.Clustering.Gateways;
 using Orleans.Replication.Providers.Clustering.Membership;
+using Orleans.Replication.Providers.GrainDirectories;
 using Orleans.Replication.ProviderSupport;
 using Orleans.Runtime;
 
@@ -25,6 +26,7 @@ namespace Orleans.Hosting;
 public static partial class RaftReplicationExtensions
 {
     /// <summary>Stores the silos' membership table in a Raft group, so that the silos form a cluster without an external database.</summary>
+    /// <remarks>It also makes the Raft directory the default: see <see cref="RaftClusteringOptions.UseRaftDirectory"/>.</remarks>
     /// <param name="builder">The silo.</param>
     /// <param name="configureOptions">Configures the options; null for the defaults.</param>
     public static ISiloBuilder UseRaftClustering(this ISiloBuilder builder, Action<RaftClusteringOptions>? configureOptions = null)
@@ -62,6 +64,7 @@ public static partial class RaftReplicationExtensions
         services.AddSingleton<RpcService>(provider => provider.GetRequiredService<GatewayService>());
         services.AddGrainService<GatewayListSource>();
         GatewayStop.AddTo(services);
+        RaftGrainDirectoryServiceCollectionExtensions.AddImpliedDirectory(services);
         services.AddSingleton<IMembershipTable>(provider => provider.GetRequiredService<RaftMembershipTable>());
         return builder;
     }
@@ -174,6 +177,9 @@ public static partial class RaftReplicationExtensions
             () => services.GetService<IReplicationHost>()?.PeerId,
             services.GetRequiredService<ShutdownLimit>(),
             SiloTime.Of(services),
-            services.GetRequiredService<ILoggerFactory>().CreateLogger(LogCategories.RaftMembershipTable));
+            services.GetRequiredService<ILoggerFactory>().CreateLogger(LogCategories.RaftMembershipTable))
+        {
+            BeforeInsert = row => SameDirectory.Mark(row, services),
+        };
     }
 }

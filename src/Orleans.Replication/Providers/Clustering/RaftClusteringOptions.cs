@@ -9,6 +9,12 @@ public sealed class RaftClusteringOptions
     public string Group { get; set; } = ReplicationGroups.Default;
 
     /// <summary>
+    /// Whether the Raft directory is the default grain directory, unless the application registers one. With false, Orleans' own
+    /// directory is used, which can activate a grain twice. To change this value, stop all silos. Default: true.
+    /// </summary>
+    public bool UseRaftDirectory { get; set; } = true;
+
+    /// <summary>
     /// Whether this silo votes at once against a silo whose process has exited, without waiting for missed probes. A process has exited if a connection is lost and its silo address refuses
     /// connections. The number of votes needed does not change (<see cref="ClusterMembershipOptions.NumVotesForDeathDeclaration"/>). Orleans' probes detect processes that hang and machines that fail.
     /// Default: true.

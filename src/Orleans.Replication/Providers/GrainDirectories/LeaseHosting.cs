@@ -20,7 +20,7 @@ internal static class LeaseHosting
         services.TryAddSingleton<ILeaseClient, LeaseClient>();
         services.AddSingleton<FormerLease>();
         services.AddSingleton<SiloLease>();
-        services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(provider => provider.GetRequiredService<SiloLease>());
+        services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>, Participants>();
         InternalParts.AddTo(services);
         services.AddSingleton<IConfigurationValidator, Validator>();
         services.AddSingleton<LeasedActivations>();
@@ -38,10 +38,24 @@ internal static class LeaseHosting
         services.TryAddSingleton<LocalActivations>();
         CallingSilos.AddTo(services);
         services.AddSingleton<ForwardedCalls>();
-        services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(provider => provider.GetRequiredService<ForwardedCalls>());
     }
 
-    private sealed class Validator(IOptions<RaftReplicationOptions> options, InternalParts parts) : IConfigurationValidator
+    /// <summary>A silo that uses no Raft directory takes no lease, and does not wait for forwarded calls.</summary>
+    private sealed class Participants(SiloLease lease, ForwardedCalls forwarded, DirectoryChoice choice, IServiceProvider services)
+        : ILifecycleParticipant<ISiloLifecycle>
+    {
+        public void Participate(ISiloLifecycle observer)
+        {
+            if (!choice.UsesAny(services))
+                return;
+            lease.Participate(observer);
+            forwarded.Participate(observer);
+        }
+    }
+
+    private sealed class Validator(
+        IOptions<RaftReplicationOptions> options, InternalParts parts, DirectoryChoice choice, IServiceProvider services)
+        : IConfigurationValidator
     {
         public void ValidateConfiguration()
         {
@@ -53,7 +67,7 @@ internal static class LeaseHosting
                     + "Set it to a time from 1 s to 10 minutes, or to 00:00:00 to switch the lease off.");
             }
 
-            if (length != TimeSpan.Zero)
+            if (length != TimeSpan.Zero && choice.UsesAny(services))
                 TimerTicks.Require(parts, "The activation lease of a Raft grain directory");
         }
     }

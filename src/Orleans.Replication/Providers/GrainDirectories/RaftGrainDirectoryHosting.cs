@@ -21,7 +21,10 @@ public static partial class RaftReplicationExtensions
     /// Stores the default grain directory in a Raft group. Grains without a <see cref="GrainDirectoryAttribute"/> use it.
     /// Each activation then waits for one round trip to the group, or for more if its state is in another group.
     /// </summary>
-    /// <remarks>Use it in a new cluster, or stop all silos to switch. A rolling switch activates grains twice.</remarks>
+    /// <remarks>
+    /// <c>UseRaftClustering()</c> already does that. Call this method to set options, or with another clustering provider. A silo does
+    /// not start beside silos with another default directory.
+    /// </remarks>
     /// <param name="builder">The silo.</param>
     /// <param name="configureOptions">Configures the options; null for the defaults.</param>
     public static ISiloBuilder UseRaftGrainDirectoryAsDefault(this ISiloBuilder builder, Action<RaftGrainDirectoryOptions>? configureOptions = null) =>
@@ -77,18 +80,11 @@ public static class RaftGrainDirectoryServiceCollectionExtensions
         this IServiceCollection services, string name, Action<RaftGrainDirectoryOptions>? configureOptions = null)
     {
         ArgumentNullException.ThrowIfNull(services);
-        services.AddProviderOptions("Grain directory", name, configureOptions, options => options.Group, canShard: true);
-        if (ProviderClaim.IsAdded(services, DataNames.Directory, name))
+        var choice = AddCommonServices(services, name, configureOptions);
+        if (choice.IsRequested(name))
             return services;
-        ProviderClaim.Add<RaftGrainDirectoryOptions>(services, DataNames.Directory, name, options => options.Group);
-        ShutdownLimit.AddTo(services);
-        LeaseHosting.AddTo(services);
-        services.TryAddSingleton<DirectoryWriter>();
-        services.TryAddEnumerable(ServiceDescriptor.Singleton<IGrainDirectoryResolver, PlacementLookups>());
-        services.TryAddEnumerable(ServiceDescriptor.Singleton<IConfigureGrainContextProvider, FirstReads.Configurator>());
         services.AddGrainDirectory(name, CreateGrainDirectory);
-        if (name == GrainDirectoryAttribute.DEFAULT_GRAIN_DIRECTORY)
-            DefaultDirectoryReport.NoteRaft(services);
+        choice.NoteRequested(name);
         return services;
     }
 
@@ -101,6 +97,30 @@ public static class RaftGrainDirectoryServiceCollectionExtensions
         services.AddRaftGrainDirectory(name);
         configureOptions?.Invoke(services.AddOptions<RaftGrainDirectoryOptions>(name));
         return services;
+    }
+
+    /// <summary>Adds the <see cref="ImpliedDirectory"/>. Call it once.</summary>
+    internal static void AddImpliedDirectory(IServiceCollection services)
+    {
+        var choice = AddCommonServices(services, GrainDirectoryAttribute.DEFAULT_GRAIN_DIRECTORY, configureOptions: null);
+        ImpliedDirectory.AddTo(services, choice, CreateGrainDirectory);
+    }
+
+    private static DirectoryChoice AddCommonServices(
+        IServiceCollection services, string name, Action<RaftGrainDirectoryOptions>? configureOptions)
+    {
+        services.AddProviderOptions("Grain directory", name, configureOptions, options => options.Group, canShard: true);
+        var choice = DirectoryChoice.Of(services);
+        if (ProviderClaim.IsAdded(services, DataNames.Directory, name))
+            return choice;
+        ProviderClaim.Add<RaftGrainDirectoryOptions>(
+            services, DataNames.Directory, name, options => options.Group, isUsed: provider => choice.Uses(name, provider));
+        ShutdownLimit.AddTo(services);
+        LeaseHosting.AddTo(services);
+        services.TryAddSingleton<DirectoryWriter>();
+        services.TryAddEnumerable(ServiceDescriptor.Singleton<IGrainDirectoryResolver, PlacementLookups>());
+        services.TryAddEnumerable(ServiceDescriptor.Singleton<IConfigureGrainContextProvider, FirstReads.Configurator>());
+        return choice;
     }
 
     private static RaftGrainDirectory CreateGrainDirectory(IServiceProvider services, string name)

@@ -95,8 +95,8 @@ internal sealed class ApplicationWorld
             settings = settings with { Store = StorePhase.Here };
 
         // The remainder of the seed has chosen the world, so another property of it chooses the directory.
-        if (int.PopCount(sim.Seed) % 2 == 0)
-            settings = settings with { HasRaftAsDefaultDirectory = true, HasOrdinaryGrains = true };
+        var hasRaftDirectory = int.PopCount(sim.Seed) % 3 != 0;
+        settings = settings with { HasRaftAsDefaultDirectory = hasRaftDirectory, HasOrdinaryGrains = hasRaftDirectory };
         var world = new ApplicationWorld(sim, settings, kinds);
         sim.Network.RoundTrip = Ms(sim.Pick(0.3, 4, 20));
         try

@@ -52,6 +52,9 @@ internal sealed partial class RaftMembershipTable : IMembershipTable
         _logger = logger;
     }
 
+    /// <summary>Completes a row that is about to be inserted.</summary>
+    public Action<MembershipEntry>? BeforeInsert { get; set; }
+
     /// <summary>
     /// Waits until the group has a leader that answers, and declares this silo's earlier incarnations dead. The first of three silos waits here until the second one
     /// has started. The call must not fail during this time, because nothing would start the silo again.
@@ -114,8 +117,11 @@ internal sealed partial class RaftMembershipTable : IMembershipTable
     }
 
     /// <inheritdoc/>
-    public Task<bool> InsertRowAsync(MembershipEntry entry, TableVersion tableVersion, CancellationToken cancellationToken = default) =>
-        WriteRowAsync(entry, 0, tableVersion, _peer() ?? string.Empty, cancellationToken);
+    public Task<bool> InsertRowAsync(MembershipEntry entry, TableVersion tableVersion, CancellationToken cancellationToken = default)
+    {
+        BeforeInsert?.Invoke(entry);
+        return WriteRowAsync(entry, 0, tableVersion, _peer() ?? string.Empty, cancellationToken);
+    }
 
     /// <inheritdoc/>
     public async Task<bool> UpdateRowAsync(MembershipEntry entry, string etag, TableVersion tableVersion, CancellationToken cancellationToken = default)

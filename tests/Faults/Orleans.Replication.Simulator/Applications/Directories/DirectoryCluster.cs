@@ -14,7 +14,6 @@ internal static class DirectoryCluster
         Settings.Default(sim) with
         {
             HasOrdinaryGrains = true,
-            HasRaftAsDefaultDirectory = true,
             More = silo => silo.Configure<RaftReplicationOptions>(options => configure?.Invoke(options)),
         };
 

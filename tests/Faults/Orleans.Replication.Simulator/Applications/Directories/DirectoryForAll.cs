@@ -1,10 +1,9 @@
 using Microsoft.Extensions.DependencyInjection;
-using Orleans.Metadata;
 using static Orleans.Replication.Simulator.Applications.DirectoryCluster;
 
 namespace Orleans.Replication.Simulator.Applications;
 
-/// <summary>The procedures and outages of a cluster with <c>UseRaftGrainDirectoryAsDefault</c>.</summary>
+/// <summary>The procedures and outages of a cluster whose default grain directory is the Raft directory.</summary>
 internal static class DirectoryForAll
 {
     private const int Grains = 8;
@@ -15,37 +14,6 @@ internal static class DirectoryForAll
         var cluster = await StartAsync(sim, ForAllGrains(sim));
         await new OrdinaryCalls(cluster, Grains, Ms(100))
             .AccompanyAsync(() => cluster.RollOutAsync(cluster.Settings), isPlanned: true);
-    }
-
-    [Scenario]
-    public static async Task A_switch_with_all_silos_stopped_works_both_ways(Simulation sim)
-    {
-        var cluster = await StartAsync(sim, ForAllGrains(sim) with { HasRaftAsDefaultDirectory = false });
-        for (var round = 1; round <= 3; round++)
-        {
-            await CallAllAsync(cluster.Silos[round - 1], Grains, grain => grain.Add(round));
-            await cluster.RestartAsync(cluster.Settings with { HasRaftAsDefaultDirectory = round != 2 });
-            await RequireAlarmAsync(cluster, isRaised: false);
-            foreach (var silo in cluster.Silos)
-                await RequireNumbersAsync(silo, Grains, [.. Enumerable.Range(1, round)]);
-        }
-    }
-
-    [Scenario]
-    public static async Task An_alarm_is_raised_while_silos_report_different_directories(Simulation sim)
-    {
-        var raft = ForAllGrains(sim) with { Silos = 1, HasWorker = true };
-        var other = raft with { HasRaftAsDefaultDirectory = false };
-        var cluster = await StartAsync(sim, raft);
-        await cluster.RollOutAsync(other, [cluster.Nodes[1]]);
-        await RequireAlarmAsync(cluster, isRaised: true);
-        await cluster.RollOutAsync(other with { More = RemoveReport }, [cluster.Nodes[1]]);
-        await RequireAlarmAsync(cluster, isRaised: false);
-
-        // As in an earlier release.
-        static void RemoveReport(ISiloBuilder silo) => silo.Services.Remove(silo.Services.Single(service =>
-            service.ServiceType == typeof(IGrainPropertiesProvider)
-            && service.ImplementationType?.Name == "DefaultDirectoryReport"));
     }
 
     // The reserve is 1 GiB, and a loan is an eighth of it.
@@ -148,17 +116,6 @@ internal static class DirectoryForAll
             await sim.Delay(Seconds(45));
             await Task.WhenAll(cluster.Silos.Skip(1).Select(silo => silo.StartAsync()));
             await cluster.WaitForAsync(cluster.Silos, "ready");
-        }
-    }
-
-    private static async Task RequireAlarmAsync(Deployment cluster, bool isRaised)
-    {
-        await cluster.Sim.Delay(Seconds(10));
-        foreach (var node in cluster.Nodes)
-        {
-            var alarm = await node.FindAlarmAsync("settings");
-            var namesDirectories = alarm?.Contains("different default grain directories", StringComparison.Ordinal) == true;
-            cluster.Sim.Require(namesDirectories == isRaised, $"{node} reports: {alarm ?? "nothing"}");
         }
     }
 

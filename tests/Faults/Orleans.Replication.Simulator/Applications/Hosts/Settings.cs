@@ -3,6 +3,7 @@ using System.Text.Json.Serialization.Metadata;
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Configuration;
 using Orleans.Core.Internal;
+using Orleans.GrainDirectory;
 using Orleans.Journaling.Json;
 using Orleans.Replication.Providers.Storage.Migrations;
 using Orleans.Replication.Simulator.Silos;
@@ -53,7 +54,7 @@ internal sealed record Settings(OtherStore OldStore, OtherStore NextStore)
 
     public bool HasShards { get; init; }
 
-    public bool HasRaftAsDefaultDirectory { get; init; }
+    public bool HasRaftAsDefaultDirectory { get; init; } = true;
 
     /// <summary>True for a build with <see cref="OrdinaryGrain"/> and its provider.</summary>
     public bool HasOrdinaryGrains { get; init; }
@@ -148,7 +149,7 @@ internal sealed record Settings(OtherStore OldStore, OtherStore NextStore)
         else
             silo.AddRaftReplication(options => ConfigureReplicas(options, node));
         silo.ConfigureEndpoints(node.Address, EndpointOptions.DEFAULT_SILO_PORT, EndpointOptions.DEFAULT_GATEWAY_PORT)
-            .UseRaftClustering()
+            .UseRaftClustering(options => options.UseRaftDirectory = UsesRaftDirectory())
             .UseTransactions()
             .AddRaftGrainStorage("PubSubStore", options => options.Group = Place)
             .AddRaftLogConsistencyProviderAsDefault(options => options.Group = Place)
@@ -158,8 +159,8 @@ internal sealed record Settings(OtherStore OldStore, OtherStore NextStore)
             .UseJsonJournalFormat(new DefaultJsonTypeInfoResolver())
             .AddRaftStreams(Streams, ConfigureStreams);
         AddStores(silo);
-        if (HasRaftAsDefaultDirectory)
-            UseRaftDirectory(silo);
+        silo.Services.Configure<RaftGrainDirectoryOptions>(
+            GrainDirectoryAttribute.DEFAULT_GRAIN_DIRECTORY, options => options.Group = Place);
         if (HasOrdinaryGrains)
             silo.AddRaftGrainStorage(OrdinaryGrain.Provider, options => options.Group = Place);
         else
@@ -168,7 +169,7 @@ internal sealed record Settings(OtherStore OldStore, OtherStore NextStore)
             silo.Services.AddSingleton<IBackupStore>(Points);
         Declarations.AddTo(silo, this);
         Senders.AddTo(silo, this);
-        silo.Services.PostConfigure<GrainTypeOptions>(types => types.Classes.ExceptWith(BasketKeeper.Classes));
+        silo.Services.PostConfigure<GrainTypeOptions>(types => types.Classes.ExceptWith([.. BasketKeeper.Classes, typeof(ErrandGrain)]));
         if (RefusesStrangers)
             silo.AddIncomingGrainCallFilter(RefuseStranger);
         if (CallsOverLibp2p)
@@ -197,7 +198,7 @@ internal sealed record Settings(OtherStore OldStore, OtherStore NextStore)
         $"{Silos} silos{(HasZones ? " in zones" : "")}{(HasStandby ? " with a standby" : "")}"
         + $"{(HasWorker ? ", a worker" : "")}{(HasClient ? ", a client" : "")}, version {Version}, "
         + $"data in {Place}, streams in {StreamPlace}, {Store}"
-        + (HasRaftAsDefaultDirectory ? ", the Raft directory for all grains" : "");
+        + (HasRaftAsDefaultDirectory ? "" : ", Orleans' directory");
 
     private static Task RefuseStranger(IIncomingGrainCallContext call) =>
         call.InterfaceMethod.DeclaringType is var called
@@ -240,7 +241,7 @@ internal sealed record Settings(OtherStore OldStore, OtherStore NextStore)
 
     /// <summary>A break can replace this method.</summary>
     [MethodImpl(MethodImplOptions.NoInlining)]
-    private void UseRaftDirectory(ISiloBuilder silo) => silo.UseRaftGrainDirectoryAsDefault(options => options.Group = Place);
+    private bool UsesRaftDirectory() => HasRaftAsDefaultDirectory;
 
     private void AddStores(ISiloBuilder silo)
     {

@@ -34,7 +34,6 @@ internal static class WorstDays
             HasShards = true,
             Place = Settings.Set,
             HasClient = true,
-            HasRaftAsDefaultDirectory = true,
         };
         var world = new ApplicationWorld(sim, settings, [Kind.Named("stored"), Kind.Named("replicated")]);
         await world.StartAsync();
