@@ -107,7 +107,8 @@ build_samples() {
 run_program() {
   local limit=()
   command -v timeout > /dev/null && limit=(timeout --kill-after 10 300)
-  cd "$1" && ${limit[@]+"${limit[@]}"} dotnet "bin/Release/net10.0/$2.dll"
+  # A Release build founds no cluster by itself. This is the changelog's step for data that does not matter.
+  cd "$1" && Orleans__Replication__RequireExistingCluster=false ${limit[@]+"${limit[@]}"} dotnet "bin/Release/net10.0/$2.dll"
 }
 
 # As a user upgrades the project: only the versions of the packages change.

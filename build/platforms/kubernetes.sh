@@ -183,7 +183,7 @@ await sh -c '[ "$(kubectl get pods --no-headers | wc -l)" = 3 ]'
 
 echo "== The Deployment stops each silo only after a new one is ready."
 : > history
-kubectl set env deployment/shop Orleans__Replication__RequireExistingCluster=true
+kubectl set env deployment/shop Orleans__Replication__Backups__PointEvery=2min
 kubectl rollout status deployment/shop --timeout 120s
 await sh -c '[ "$(grep --count ^stopped history)" = 3 ]'
 awk '{ spares += $1 == "started" ? 1 : -1 } spares < 0 { exit 1 }' history || fail "a silo has stopped without a spare"

@@ -1,8 +1,9 @@
 # Three silos on one machine:
 #   echo "CLUSTER_SECRET=$(openssl rand -hex 32)" > .env
 #   echo "ADMIN_TOKEN=$(openssl rand -hex 32)" >> .env
-#   docker compose up --build
-#   docker compose exec silo1 orleans-replication status
+#   docker compose up --build --detach
+# Only at the first start, by hand:
+#   docker compose exec silo1 orleans-replication init
 
 x-silo: &silo
   # No 'image': builds that run at the same time must not write one tag. The three images share their layers.

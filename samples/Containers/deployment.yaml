@@ -2,7 +2,8 @@
 # So prefer kubernetes.yaml, and read docs/operate/deploy.md first. Do not apply both files.
 #   kubectl create secret generic shop --from-literal=cluster-secret=$(openssl rand -hex 32) --from-literal=admin-token=$(openssl rand -hex 32)
 #   kubectl apply -f deployment.yaml
-# When all three are ready, set RequireExistingCluster below to "true", and apply the file again.
+# Only at the first start, by hand, when all three pods run. Never put it into a hook or a Job:
+#   kubectl exec deployment/shop -- orleans-replication init
 
 apiVersion: v1
 kind: Service
@@ -79,7 +80,6 @@ spec:
           image: shop
           env:
             - { name: Orleans__Replication__DisposableDataDirectory, value: "true" }
-            - { name: Orleans__Replication__RequireExistingCluster, value: "false" } # "true" after the first start.
             - { name: Orleans__Replication__Discovery, value: "shop-silos:4001" }
             - { name: Orleans__Replication__Backups__Folder, value: /backups }
             - { name: Orleans__Replication__Backups__PointEvery, value: 1min }

@@ -2,7 +2,8 @@
 #   kubectl create secret generic shop --from-literal=cluster-secret=$(openssl rand -hex 32) --from-literal=admin-token=$(openssl rand -hex 32) \
 #     --from-literal=rollout-token=$(openssl rand -hex 32)
 #   kubectl apply -f kubernetes.yaml
-#   kubectl exec shop-0 -- orleans-replication status
+# Only at the first start, by hand, when all three pods run. Never put it into a hook or a Job:
+#   kubectl exec shop-0 -- orleans-replication init
 # After each later change of the pods, such as a new image: ./rollout.sh shop
 
 # The name under which the silos find each other.
@@ -89,7 +90,6 @@ spec:
           env:
             - { name: Orleans__Replication__Discovery, value: "shop-silos:4001" }
             - { name: Orleans__Replication__Voters, value: "3" }
-            - { name: Orleans__Replication__RequireExistingCluster, value: "false" } # "true" after the first start.
             - { name: Orleans__Replication__Backups__Folder, value: /backups } # backups
             - { name: Orleans__Replication__Backups__PointEvery, value: 1min }
             - name: Orleans__Replication__Zone # Kubernetes 1.35 copies this label from the node. Empty without it.

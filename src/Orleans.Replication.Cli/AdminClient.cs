@@ -1,3 +1,5 @@
+using Google.Protobuf;
+using Microsoft.AspNetCore.Connections;
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Libp2p;
 using Orleans.Replication.Network.Rpc;
@@ -34,18 +36,13 @@ internal sealed class AdminClient(Tool tool, DialSettings settings, ISiloLink li
 
     /// <summary>Sends a request for a group, and writes the received bytes to <paramref name="destination"/>.</summary>
     /// <exception cref="AdminException">The silo refused or failed, or the connection was lost.</exception>
-    public async Task<AdminResponse> AskAsync(AdminRequest request, string group, Stream? destination, CancellationToken cancellationToken)
+    public Task<AdminResponse> AskAsync(AdminRequest request, string group, Stream? destination, CancellationToken cancellationToken)
     {
-        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        try
+        return ExchangeAsync<AdminResponse>(request, group, NotServed(), ReadChunksAsync, cancellationToken);
+
+        async Task<AdminResponse> ReadChunksAsync(
+            RpcExchange<AdminResponse> exchange, AdminResponse response, CancellationTokenSource deadline)
         {
-            deadline.CancelAfter(Timeout);
-            var stream = await link.OpenAsync(deadline.Token).ConfigureAwait(false);
-            var exchange = new RpcExchange<AdminResponse>(link.Self.ToString(), Silo.ToString(), stream, link.OpenAsync);
-            await using var closing = exchange.ConfigureAwait(false);
-            exchange.Progressed = () => deadline.CancelAfter(Timeout);
-            var hello = new Hello { Version = Hello.CurrentVersion, Group = group };
-            var response = await exchange.AskAsync(settings.Token, hello, request, deadline.Token).ConfigureAwait(false);
             while (response.KindCase == AdminResponse.KindOneofCase.Chunk)
             {
                 // The time limit applies to each response, and not to the destination.
@@ -56,11 +53,41 @@ internal sealed class AdminClient(Tool tool, DialSettings settings, ISiloLink li
                 response = await exchange.NextAsync(deadline.Token).ConfigureAwait(false);
             }
 
+            return response;
+        }
+    }
+
+    /// <summary>Sends a request to another service of the silo, and waits for its only response.</summary>
+    /// <param name="notServed">The message if the silo does not offer that service to this peer.</param>
+    /// <exception cref="AdminException">The silo refused or failed, or the connection was lost.</exception>
+    public Task<TResponse> AskOnceAsync<TResponse>(IMessage request, string notServed, CancellationToken cancellationToken)
+        where TResponse : class, IRpcResponse<TResponse>, new() =>
+        ExchangeAsync<TResponse>(request, group: "", notServed, (_, response, _) => Task.FromResult(response), cancellationToken);
+
+    public ValueTask DisposeAsync() => link.DisposeAsync();
+
+    /// <param name="readRest">Receives the first response, and returns the last one.</param>
+    private async Task<TResponse> ExchangeAsync<TResponse>(
+        IMessage request, string group, string notServed,
+        Func<RpcExchange<TResponse>, TResponse, CancellationTokenSource, Task<TResponse>> readRest, CancellationToken cancellationToken)
+        where TResponse : class, IRpcResponse<TResponse>, new()
+    {
+        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+        try
+        {
+            deadline.CancelAfter(Timeout);
+            var stream = await OpenAsync(deadline.Token).ConfigureAwait(false);
+            var exchange = new RpcExchange<TResponse>(link.Self.ToString(), Silo.ToString(), stream, OpenAsync);
+            await using var closing = exchange.ConfigureAwait(false);
+            exchange.Progressed = () => deadline.CancelAfter(Timeout);
+            var hello = new Hello { Version = Hello.CurrentVersion, Group = group };
+            var first = await exchange.AskAsync(settings.Token, hello, request, deadline.Token).ConfigureAwait(false);
+            var response = await readRest(exchange, first, deadline).ConfigureAwait(false);
             return response.Failure is { } failure ? throw Failed(failure) : response;
         }
         catch (ServiceRefusedException error)
         {
-            throw new AdminException(ExitCodes.NotDone, NotServed(), error);
+            throw new AdminException(ExitCodes.NotDone, notServed, error);
         }
         catch (OperationCanceledException error) when (!cancellationToken.IsCancellationRequested)
         {
@@ -76,9 +103,9 @@ internal sealed class AdminClient(Tool tool, DialSettings settings, ISiloLink li
                 $"The connection with silo {Silo} was lost: {error.Message} The request may still have an effect.",
                 error);
         }
-    }
 
-    public ValueTask DisposeAsync() => link.DisposeAsync();
+        ValueTask<ConnectionContext> OpenAsync(CancellationToken token) => link.OpenAsync(RpcExchange<TResponse>.Protocol, token);
+    }
 
     private string NotServed() =>
         $"Silo {Silo} does not accept admin requests from peer {link.Self}. Add this peer id to the silo's "

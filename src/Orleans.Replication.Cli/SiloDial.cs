@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using Microsoft.AspNetCore.Connections;
-using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Libp2p;
 using Orleans.Replication.Network.Rpc;
 using Orleans.Replication.Network.Transport;
@@ -17,8 +16,8 @@ internal interface ISiloLink : IAsyncDisposable
 
     PeerId Silo { get; }
 
-    /// <summary>Opens a stream to the admin service.</summary>
-    ValueTask<ConnectionContext> OpenAsync(CancellationToken cancellationToken);
+    /// <summary>Opens a stream to a service.</summary>
+    ValueTask<ConnectionContext> OpenAsync(string protocol, CancellationToken cancellationToken);
 }
 
 /// <summary>Connects the tool with a silo that it can trust: one with a known peer id, or one that proves the token.</summary>
@@ -31,7 +30,8 @@ internal static class SiloDial
         + "To choose the address, set Orleans:Replication:ListenAddresses, for example to /ip4/127.0.0.1/tcp/4002.";
 
     private const string TokenRemedy =
-        $"Check the token in {RemoteCommand.TokenVariable} or --token-file. It must be an operator's, or the AdminToken.";
+        $"Check the token in {RemoteCommand.TokenVariable} or --token-file. It must be an operator's, or the AdminToken. "
+        + "'init' also takes the ClusterSecret.";
 
     /// <summary>Connects to one of several silos. The addresses with a peer id are tried first, in their order.</summary>
     /// <exception cref="AdminException">No silo can be reached, or none proves the token.</exception>
@@ -78,8 +78,8 @@ internal static class SiloDial
         {
             throw new ArgumentException(
                 $"Without a token, the tool cannot check who answers at {SiloSeeds.Show(name)}. Pass an operator's token or the "
-                + $"AdminToken in {RemoteCommand.TokenVariable} or with --token-file. Or write the address with the peer id of "
-                + "the silo, like /ip4/10.0.0.1/tcp/4001/p2p/12D3KooW….");
+                + $"AdminToken in {RemoteCommand.TokenVariable} or with --token-file; 'init' also takes the ClusterSecret. "
+                + "Or write the address with the peer id of the silo, like /ip4/10.0.0.1/tcp/4001/p2p/12D3KooW….");
         }
 
         // They become one line, because the data commands escape each line break in an error.
@@ -143,8 +143,8 @@ internal static class SiloDial
 
         public PeerId Silo => silo;
 
-        public ValueTask<ConnectionContext> OpenAsync(CancellationToken cancellationToken) =>
-            new Libp2pConnectionFactory(host, new ProtocolId(RpcExchange<AdminResponse>.Protocol))
+        public ValueTask<ConnectionContext> OpenAsync(string protocol, CancellationToken cancellationToken) =>
+            new Libp2pConnectionFactory(host, new ProtocolId(protocol))
                 .ConnectAsync(new PeerEndPoint(silo), cancellationToken);
 
         public async ValueTask DisposeAsync()

@@ -40,6 +40,7 @@ internal sealed class Tool : InvocationConfiguration
         """
         Manages the replication groups of Orleans.Replication.
 
+        The first start of a cluster: init.
         Commands for a running silo, over the network (--at): status, catalog, move, members, shards, incarnations, settings,
         can-stop, stores, streams, raise-version, transfer, snapshot, compact, backup.
         Commands for the data of grains: state list, state get, state put, state delete, state delete-all, state revert,
@@ -50,6 +51,7 @@ internal sealed class Tool : InvocationConfiguration
         Exit codes: 0 done; 1 not done, see the message; 2 wrong arguments; 3 damage found; 4 the silo cannot be reached or is not ready: retry.
         """)
     {
+        new InitCommand(),
         new KeygenCommand(),
         new StatusCommand(),
         new CatalogCommand(),

@@ -21,6 +21,7 @@ internal static class SiloProgram
             silo.AddRaftReplication(replication =>
             {
                 replication.DataDirectory = settings.DataDirectory;
+                replication.RequireExistingCluster = false; // Each run starts empty. In production, run 'orleans-replication init' once.
                 replication.ListenAddresses.Add(settings.Listen);
                 foreach (var peer in settings.Peers)
                     replication.Peers.Add(peer);

@@ -16,6 +16,7 @@ internal static class RaftReplicationExtensions
 }
 
 /// <summary>Gives all silos the same <c>Discovery</c>, <c>Voters</c> and <c>ClusterSecret</c>, and each silo a port and a data folder of its own.</summary>
+/// <remarks>A local run founds its cluster without <c>orleans-replication init</c>.</remarks>
 internal sealed class RaftReplication(OrleansService cluster) : IProviderConfiguration
 {
     private readonly int _firstPort = cluster.Builder.Configuration.GetValue("FirstRaftPort", 4001);
@@ -44,6 +45,7 @@ internal sealed class RaftReplication(OrleansService cluster) : IProviderConfigu
                 ["Replication__DataDirectory"] = Path.Combine(store.BasePath, context.Resource.Name),
                 ["Replication__Discovery"] = string.Join(',', _names),
                 ["Replication__ListenAddresses__0"] = $"/ip4/127.0.0.1/tcp/{port}",
+                ["Replication__RequireExistingCluster"] = context.ExecutionContext.IsRunMode ? "false" : "true",
                 ["Replication__Voters"] = _names.Count switch { >= 5 => "5", >= 3 => "3", _ => "1" },
             })
                 context.EnvironmentVariables[$"Orleans__{name}"] = value;

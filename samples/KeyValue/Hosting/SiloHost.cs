@@ -90,6 +90,10 @@ internal static class SiloHost
                 replication.Peers.Add(peer);
             foreach (var member in settings.Join)
                 replication.JoinAddresses.Add(member);
+
+            // A single silo is for trying the sample, so it needs no 'orleans-replication init'.
+            if (replication is { Peers.Count: 0, Discovery.Count: 0 })
+                replication.RequireExistingCluster = silo.Configuration.GetValue<bool>("Orleans:Replication:RequireExistingCluster");
         });
         AddProviders(silo);
 

@@ -7,6 +7,7 @@ namespace Orleans.Replication.Cli;
 /// <summary>
 /// <c>keygen --data DIR</c>: creates the identity of a silo before its first start, so that a script can write the peer list. Prints only the peer id.
 /// An existing identity is kept, and its peer id is printed. An invalid identity file is an error, and is not changed.
+/// With a new identity, a folder without data also gets the <see cref="FoundingPermit"/>.
 /// </summary>
 internal sealed class KeygenCommand : Command
 {
@@ -20,7 +21,10 @@ internal sealed class KeygenCommand : Command
         Required = true,
     };
 
-    public KeygenCommand() : base("keygen", $"Creates {FileName} in a data folder, unless it exists, and prints the peer id.")
+    public KeygenCommand() : base(
+        "keygen",
+        $"Creates {FileName} in a data folder, unless it exists, and prints the peer id. "
+            + "A new key also permits one founding, as 'init' does.")
     {
         Options.Add(_data);
         SetAction(Run);
@@ -30,7 +34,12 @@ internal sealed class KeygenCommand : Command
     {
         try
         {
-            using var identity = PeerIdentity.LoadOrCreate(Path.Combine(arguments.GetRequiredValue(_data).FullName, FileName));
+            var data = arguments.GetRequiredValue(_data).FullName;
+            var key = Path.Combine(data, FileName);
+            var isNew = !File.Exists(key);
+            using var identity = PeerIdentity.LoadOrCreate(key);
+            if (isNew)
+                new FoundingPermit(data).Give();
             arguments.InvocationConfiguration.Output.WriteLine(identity.PeerId);
             return 0;
         }

@@ -46,12 +46,17 @@ internal abstract class RemoteCommand : OperatorCommand
     /// <summary>True if the command applies to all groups when the --group option is not set.</summary>
     protected virtual bool IsForAllGroups => false;
 
+    /// <summary>The environment variable with the token if <see cref="TokenVariable"/> is empty; null for none.</summary>
+    protected virtual string? OtherTokenVariable => null;
+
     protected override async Task<int> RunAsync(ParseResult arguments, Report report, CancellationToken cancellationToken)
     {
         var client = await ConnectAsync(arguments, TimeSpan.FromSeconds(30), cancellationToken).ConfigureAwait(false);
         await using (client.ConfigureAwait(false))
             return await AskAsync(client, arguments, report, cancellationToken).ConfigureAwait(false);
     }
+
+    protected bool HasAtOption(ParseResult arguments) => arguments.GetResult(_at) is not null;
 
     protected bool NamesSilo(ParseResult arguments) =>
         !string.IsNullOrWhiteSpace(arguments.GetValue(_at) ?? Environment.GetEnvironmentVariable(AtVariable));
@@ -65,7 +70,7 @@ internal abstract class RemoteCommand : OperatorCommand
         var at = ReadSeeds(arguments.GetValue(_at));
         var token = arguments.GetValue(_tokenFile) is { } file
             ? await TokenText.ReadAsync(file, cancellationToken).ConfigureAwait(false)
-            : TokenText.Read(Environment.GetEnvironmentVariable(TokenVariable) ?? string.Empty);
+            : TokenText.Read(ReadTokenVariable() ?? string.Empty);
         var timeout = arguments.GetValue(_timeout) ?? patience;
         if (timeout <= TimeSpan.Zero || timeout > TimeSpan.FromDays(49))
             throw new ArgumentException($"--timeout is {timeout}. Write more than 0, and at most 49 days.");
@@ -75,6 +80,10 @@ internal abstract class RemoteCommand : OperatorCommand
     }
 
     protected abstract Task<int> AskAsync(AdminClient client, ParseResult arguments, Report report, CancellationToken cancellationToken);
+
+    private string? ReadTokenVariable() => Environment.GetEnvironmentVariable(TokenVariable) is [_, ..] token
+        ? token
+        : OtherTokenVariable is { } other ? Environment.GetEnvironmentVariable(other) : null;
 
     private static SiloSeeds ReadSeeds(string? option)
     {

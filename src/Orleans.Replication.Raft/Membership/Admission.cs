@@ -95,7 +95,7 @@ internal sealed partial class Admission(
         switch (step.Action)
         {
             case FoundingAction.Confirm when step.Genesis!.Restored.Length == 0 && options.ObjectToFounding?.Invoke() is { } objection:
-                Wait(objection);
+                Report(objection);
                 return false;
             case FoundingAction.Confirm:
                 folder.Confirm(step.Genesis!);
@@ -186,7 +186,12 @@ internal sealed partial class Admission(
     {
         if (reason.Length == 0)
             return;
-        var sentence = $"{reason} If the group runs without this member, add it there: {node.HowToAdd} {node.FormatEndPoint(node.Local.EndPoint)}";
+        var address = node.FormatEndPoint(node.Local.EndPoint);
+        Report($"{reason} If the group runs without this member, add it there: {node.HowToAdd} {address}");
+    }
+
+    private void Report(string sentence)
+    {
         _sinceChange = sentence == _waitsFor ? _sinceChange + 1 : 0;
         _waitsFor = sentence;
         var level = WaitLevel.After(time.GetElapsedTime(_waitsSince ??= time.GetTimestamp()));

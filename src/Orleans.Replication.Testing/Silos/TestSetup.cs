@@ -3,6 +3,7 @@ using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Hosting;
+using Orleans.Replication.Model;
 using Orleans.TestingHost;
 
 namespace Orleans.Replication.Testing.Silos;
@@ -16,6 +17,7 @@ internal static class TestSetup
         services.AddSingleton(provider => group.Take(
             provider.GetRequiredService<IOptions<SiloOptions>>().Value.SiloName, provider, ClusterOf(services)));
         services.AddOptions<RaftReplicationOptions>().PostConfigure<TestMember>(group.Configure);
+        services.AddSingleton(new DevelopmentMode(IsActive: true));
         silo.AddRaftReplication().UseSmallCaches();
 
         // With Orleans' connections in memory, no silo listens on its port. So running silos would count as lost.

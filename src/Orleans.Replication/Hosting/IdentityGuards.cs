@@ -9,6 +9,7 @@ using Orleans.Replication.Cluster.Leaving;
 using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Cluster.Sites;
 using Orleans.Replication.Lifecycle;
+using Orleans.Replication.Model;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Hosting;
@@ -16,7 +17,7 @@ namespace Orleans.Replication.Hosting;
 /// <summary>Runs the loops that check which cluster and which groups this silo belongs to, while its groups are open.</summary>
 internal sealed class IdentityGuards(
     IdentityKeeper keeper, RivalWatch rivals, RemovalWatch removal, SiteKeeper sites, Newcomer newcomer, SetAsideWatch setAside,
-    LifecycleLoops loops, IOptions<RaftReplicationOptions> options) : IAsyncDisposable
+    LifecycleLoops loops, IOptions<RaftReplicationOptions> options, [SiloClock] TimeProvider time) : IAsyncDisposable
 {
     private readonly CancellationTokenSource _stopping = new();
     private Task _running = Task.CompletedTask;
@@ -37,6 +38,7 @@ internal sealed class IdentityGuards(
     }
 
     public void Start() => _running = Task.WhenAll(
+        loops.Run("permission to found", DeletePermitAsync, _stopping.Token),
         loops.Run("incarnations", keeper.RunAsync, _stopping.Token),
         loops.Run("zone of this silo", sites.RunAsync, _stopping.Token),
         loops.Run("repairs after the join", newcomer.RunAsync, _stopping.Token),
@@ -53,4 +55,7 @@ internal sealed class IdentityGuards(
         await _stopping.CancelAsync().ConfigureAwait(false);
         await _running.ConfigureAwait(false);
     }
+
+    private Task DeletePermitAsync(CancellationToken cancellationToken) =>
+        new FoundingPermit(options.Value.DataDirectory).DeleteAfterUseAsync(time, cancellationToken);
 }

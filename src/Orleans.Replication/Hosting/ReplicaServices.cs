@@ -1,5 +1,6 @@
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
+using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Hosting;
 using Orleans.Replication.Cluster.Administration;
@@ -18,6 +19,7 @@ using Orleans.Replication.Groups.Access;
 using Orleans.Replication.Hosting.Health;
 using Orleans.Replication.Jobs;
 using Orleans.Replication.Lifecycle;
+using Orleans.Replication.Model;
 using Orleans.Replication.Network.Rpc;
 using Orleans.Replication.Network.Transport;
 using Orleans.Replication.Providers.Clustering.Connections;
@@ -37,6 +39,11 @@ internal static class ReplicaServices
     /// <summary>Binds the options, and completes them.</summary>
     public static IServiceCollection AddReplicaOptions(this IServiceCollection services)
     {
+        // First of all, so that each setting of the application overrides it, also one from before this call.
+        DevelopmentMode.AddTo(services);
+        services.Insert(0, ServiceDescriptor.Singleton<IConfigureOptions<RaftReplicationOptions>>(
+            provider => new ConfigureOptions<RaftReplicationOptions>(
+                options => options.RequireExistingCluster = !provider.GetRequiredService<DevelopmentMode>().IsActive)));
         services.BindReplicationOptions();
         services.PostConfigure<RaftReplicationOptions>(options =>
         {
@@ -105,6 +112,7 @@ internal static class ReplicaServices
         services.AddSingleton<RpcService, JoinService>();
         services.AddSingleton<RpcService, DiscoveryService>();
         services.AddSingleton<SiloDiscovery>();
+        services.AddSingleton<RpcService, FoundingService>();
         services.AddSingleton<RpcService, RestoreService>();
         services.AddSingleton<FoundingRestore>();
         services.AddSingleton<RpcService, AccessService>();

@@ -31,7 +31,7 @@ builder.UseOrleans(silo =>
     if (settings["seed"] is { } seed)
         UseWithoutReplica(silo, seed);
     else
-        silo.AddRaftReplication();
+        silo.Configure<RaftReplicationOptions>(options => options.RequireExistingCluster = false).AddRaftReplication();
     Configure(silo);
     if (settings["job"] == "ordinary")
         silo.UseRaftGrainDirectoryAsDefault();

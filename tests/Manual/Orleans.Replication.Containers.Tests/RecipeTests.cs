@@ -91,7 +91,8 @@ public sealed partial class RecipeTests
 
         Assert.Equal("0", deployment.Strategy.RollingUpdate.MaxUnavailable.Value);
         Assert.True(options.DisposableDataDirectory);
-        Assert.False(options.RequireExistingCluster, "The first start must found the cluster.");
+        Assert.DoesNotContain(
+            silo.Env, variable => variable.Name.EndsWith(nameof(options.RequireExistingCluster), StringComparison.Ordinal));
         Assert.Equal(deployment.Replicas, options.Voters);
         Assert.Equal([$"{name.Metadata.Name}:{name.Spec.Ports.Single().Port}"], options.Discovery);
         Assert.Equal(deployment.Template.Metadata.Labels, name.Spec.Selector);

@@ -42,6 +42,7 @@ public sealed class TransportTests : SiloTransportContract
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Configuration.AddInMemoryCollection([new("Orleans:NethermindLibp2p:NetworkIsTrusted", $"{isTrusted}")]);
         builder.UseOrleans(silo => silo
+            .FoundFreely()
             .AddRaftReplication(options => options.DataDirectory = folder.Path)
             .UseRaftClustering()
             .UseLibp2pTransport()

@@ -27,7 +27,7 @@ builder.Configuration.AddCommandLine(args);
 builder.Logging.SetMinimumLevel(LogLevel.Warning).AddSimpleConsole(console => console.TimestampFormat = "HH:mm:ss.fff ");
 builder.UseOrleans(silo =>
 {
-    silo.AddRaftReplication().UseRaftClustering().UseLibp2pTransport();
+    silo.AddRaftReplication(options => options.RequireExistingCluster = false).UseRaftClustering().UseLibp2pTransport();
     if (builder.Configuration["transport"] == "nethermind")
         silo.UseNethermindLibp2p();
 });

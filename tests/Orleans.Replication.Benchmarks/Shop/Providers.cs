@@ -67,6 +67,7 @@ internal static class Providers
         silo.AddRaftReplication(options =>
         {
             options.DataDirectory = plan.FolderOf(number);
+            options.RequireExistingCluster = false;
             options.ListenAddresses = [$"/ip4/127.0.0.1/tcp/{plan.Ports[number].Raft}"];
             options.Discovery = Seeds(plan);
             options.ClusterSecret = $"{plan.Token}-cluster";

@@ -166,6 +166,7 @@ internal sealed record BenchSilo(string Folder, int SiloPort, int GatewayPort, S
                 silo.UseRaftClustering().AddRaftGrainStorageAsDefault().AddRaftReplication(options =>
                 {
                     options.DataDirectory = Folder;
+                    options.RequireExistingCluster = false;
                     foreach (var peer in Servers)
                         options.Peers.Add(peer);
                     if (Shards > 0)

@@ -39,6 +39,7 @@ internal sealed class StartCommand : Command
         {
             var ports = FreePorts.Take(2);
             BenchSilo.ChooseGrains(silo);
+            silo.Configure<Configuration.RaftReplicationOptions>(options => options.RequireExistingCluster = false);
             if (data.Length == 0)
                 silo.UseLocalhostClustering(ports[0], ports[1]).AddMemoryGrainStorageAsDefault();
             else

@@ -77,11 +77,16 @@ internal sealed class KeyValueSilo : IAsyncDisposable
 
         string[] command = [Program, .. _arguments, .. FurtherArguments()];
 
+        // Drills empty and restore folders in many ways. An earlier release may not know the option.
+        var variables = new Dictionary<string, string>(Variables ?? new Dictionary<string, string>());
+        if (Program == CurrentBuild)
+            variables.TryAdd("Orleans__Replication__RequireExistingCluster", "false");
+
         // The program "ip" becomes the silo and keeps its process id, so signals reach the silo.
         _process = _host is null
-            ? ChildProcess.Start("dotnet", command, _logFile, Variables, OnOutput)
+            ? ChildProcess.Start("dotnet", command, _logFile, variables, OnOutput)
             : ChildProcess.Start(
-                "ip", ["netns", "exec", _host.Namespace, .. _host.Launcher, "dotnet", .. command], _logFile, Variables, OnOutput);
+                "ip", ["netns", "exec", _host.Namespace, .. _host.Launcher, "dotnet", .. command], _logFile, variables, OnOutput);
     }
 
     /// <summary>Ends its process in good order, and waits until it is gone.</summary>

@@ -5,6 +5,7 @@ using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using Orleans.Configuration;
 using Orleans.Hosting;
+using Orleans.Replication.Model;
 using Orleans.Replication.Raft;
 using Orleans.Runtime;
 
@@ -62,8 +63,13 @@ internal sealed class TestSilo : IAsyncDisposable
         return silo;
     }
 
-    /// <summary>Makes the identity in a data folder, and returns the peer's address.</summary>
-    public static string MakePeer(string folder, int port) => $"/ip4/127.0.0.1/tcp/{port}/p2p/{TestMember.CreateIdentity(folder)}";
+    /// <summary>Prepares a data folder as <c>keygen</c> does, and returns the peer's address.</summary>
+    public static string MakePeer(string folder, int port)
+    {
+        var peer = TestMember.CreateIdentity(folder);
+        new FoundingPermit(folder).Give();
+        return $"/ip4/127.0.0.1/tcp/{port}/p2p/{peer}";
+    }
 
     public async Task StartAsync(CancellationToken cancellationToken = default)
     {
@@ -90,7 +96,7 @@ internal sealed class TestSilo : IAsyncDisposable
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Configuration.AddInMemoryCollection(settings.Select(s => KeyValuePair.Create(s.Key, (string?)s.Value)));
         builder.Logging.SetMinimumLevel(LogLevel.Information).AddProvider(TestLog.Instance);
-        builder.UseOrleans(silo => configure(silo.UseSmallCaches()));
+        builder.UseOrleans(silo => configure(silo.UseSmallCaches().FoundFreely()));
         return new TestSilo(builder.Build());
     }
 }

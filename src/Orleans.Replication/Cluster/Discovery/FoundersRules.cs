@@ -114,6 +114,21 @@ internal static class FoundersRules
             : new(FoundersAction.Wait, Reason: "This silo is a standby, so it waits for a cluster that silos without Standby have founded."
                 + (silent.Count == 0 ? "" : $" {AbsentSilos.Describe(silent)}."));
 
+    /// <summary>
+    /// A silo that may not found a cluster joins one. It also signs a list without disks that names it, as after a restore on
+    /// most voters. Such a list founds nothing by itself: the voters still have to agree, and this silo refuses an empty group then.
+    /// </summary>
+    public static FoundersStep NextWithoutPermit(
+        string self, IReadOnlyCollection<FounderOffer> offers, IReadOnlyCollection<string> silent, string reason)
+    {
+        if (offers.FirstOrDefault(offer => offer.IsSettled) is { } member)
+            return new(FoundersAction.Join, member.List);
+        if (offers.Select(offer => offer.List).Where(list => list is { Disks.Count: 0 } && list.Members.Contains(self)).Max() is { } named)
+            return new(FoundersAction.Write, named);
+        var absent = silent.Count == 0 ? "" : $"{AbsentSilos.Describe(silent)}. ";
+        return new(FoundersAction.Wait, Reason: $"No silo of an existing cluster has answered. {absent}{reason}");
+    }
+
     /// <summary>Decides whether this silo's own list is final.</summary>
     private static FoundersStep Count(
         string self, FounderList own, IReadOnlyCollection<FounderOffer> offers, IReadOnlyCollection<string> silent)

@@ -3,6 +3,7 @@ using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Cluster.Administration;
+using Orleans.Replication.Cluster.Discovery;
 using Orleans.Replication.Cluster.Joining;
 using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Groups;
@@ -22,7 +23,8 @@ namespace Orleans.Replication.Hosting.Health;
 /// </summary>
 internal sealed class ReplicasReadyCheck(
     ReplicationManager manager, IOptions<RaftReplicationOptions> options, KnownSets sets, KnownSilos? silos = null,
-    JoinClient? joining = null, Newcomer? newcomer = null, ILocalReplicas? replicas = null) : IHealthCheck
+    JoinClient? joining = null, Newcomer? newcomer = null, ILocalReplicas? replicas = null, SiloDiscovery? discovery = null)
+    : IHealthCheck
 {
     /// <summary>Maximum number of committed entries that are not applied yet. Under load, a few always are.</summary>
     private const long MaxApplyLag = 1_000;
@@ -47,7 +49,8 @@ internal sealed class ReplicasReadyCheck(
         }
         catch (ReplicationUnavailableException)
         {
-            return Task.FromResult(new HealthCheckResult(context.Registration.FailureStatus, Alarm.Starting));
+            var reason = $"{Alarm.Starting} {discovery?.WaitsFor}".TrimEnd();
+            return Task.FromResult(new HealthCheckResult(context.Registration.FailureStatus, reason));
         }
     }
 

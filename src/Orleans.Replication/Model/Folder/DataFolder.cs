@@ -1,5 +1,7 @@
 using Orleans.Replication.Libp2p;
+using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Log;
+using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Raft.Storage;
 
 namespace Orleans.Replication.Model;
@@ -10,6 +12,7 @@ internal static class DataFolder
     public const string Key = "identity.key";
     public const string Founders = "founders";
     public const string NewDisk = "new-disk";
+    public const string MayFound = "may-found";
     public const string Newcomer = "newcomer";
     public const string Contracts = "contracts";
     public const string LeftCluster = "left-cluster";
@@ -26,11 +29,30 @@ internal static class DataFolder
         [Groups, LogHolder.PathOf(""), Founders, NewDisk, DataFolderVersion.FileName, RestorePlan];
 
     /// <summary>Everything that makes the folder one member of a cluster. A removed silo moves it aside.</summary>
-    public static IReadOnlyList<string> OfMember { get; } = [.. OfCluster, Key, Newcomer, RestorePartial, LeftCluster];
+    public static IReadOnlyList<string> OfMember { get; } = [.. OfCluster, Key, MayFound, Newcomer, RestorePartial, LeftCluster];
 
     /// <summary>True if a silo has used the folder, or has got its key there.</summary>
     public static bool IsUsed(string folder) =>
         File.Exists(Path.Combine(folder, Key)) || Directory.Exists(Path.Combine(folder, Groups));
+
+    /// <summary>Returns the incarnation of the cluster that the folder is a member of; empty if it has never been a member.</summary>
+    public static string ReadCluster(string dataDirectory)
+    {
+        var folder = GroupFolder.PathOf(dataDirectory, ReplicationGroups.Default);
+        try
+        {
+            return MembersFile.Read(Path.Combine(folder, "members")) switch
+            {
+                null => Directory.Exists(folder) && Directory.EnumerateDirectories(folder).Any() ? Incarnation.Unknown : string.Empty,
+                { IsNew: true } => string.Empty,
+                var members => members.Incarnation ?? Incarnation.Unknown,
+            };
+        }
+        catch (RaftStorageException)
+        {
+            return Incarnation.Unknown;
+        }
+    }
 
     /// <summary>Loads the identity in a data folder. Creates both if they do not exist.</summary>
     /// <exception cref="ReplicationConfigurationException">The folder cannot be used.</exception>

@@ -10,11 +10,17 @@ namespace Orleans.Replication.Network.Rpc;
 internal sealed class ProofService(IOptions<RaftReplicationOptions> options, ISiloTransport transport, IReplicationHost replication)
     : RpcService<ProofRequest, ProofReply>
 {
-    public override RpcCallers Callers { get; } = new() { Token = options.Value.TokensOfCallers() };
+    /// <remarks>The command <c>init</c> accepts the secret of the cluster.</remarks>
+    public override RpcCallers Callers { get; } =
+        new() { Token = options.Value.TokensOfCallers(), OtherToken = options.Value.ClusterSecrets() };
+
     public override int MaxStreams => 256;
 
-    public override ValueTask<ProofReply?> AnswerAsync(RpcCall<ProofReply> call, ProofRequest request, CancellationToken cancellationToken) =>
-        new(new ProofReply { Token = Callers.Token!.Answer(call.Proof, call.Peer, transport.PeerId), Serves = Serves() });
+    public override ValueTask<ProofReply?> AnswerAsync(RpcCall<ProofReply> call, ProofRequest request, CancellationToken cancellationToken)
+    {
+        var token = Callers.Token!.IsProof(call.Proof, call.Peer, transport.PeerId) ? Callers.Token : Callers.OtherToken!;
+        return new(new ProofReply { Token = token.Answer(call.Proof, call.Peer, transport.PeerId), Serves = Serves() });
+    }
 
     private bool Serves()
     {

@@ -69,6 +69,7 @@ internal sealed class ContainerSilos : IAsyncDisposable
             ["USER_ID"] = User,
             ["Orleans__Replication__Discovery"] = $"{Name}:4001",
             [VotersSetting] = "3",
+            ["Orleans__Replication__RequireExistingCluster"] = "false",
             ["Orleans__Replication__ClusterSecret"] = "what the silos of this test share",
             ["Orleans__Replication__DeadVoterGracePeriod"] = "00:00:08",
             ["Logging__Console__FormatterName"] = "simple",

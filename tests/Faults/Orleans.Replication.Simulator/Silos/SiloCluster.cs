@@ -106,6 +106,7 @@ internal sealed class SiloCluster
         (options.ClusterId, options.ClusterSecret, options.DataDirectory) = ("simulated", "the secret of all silos", machine.Folder);
         (options.Voters, options.DeadVoterGracePeriod, options.LogSegmentBytes) = (Layout.Voters, Layout.GracePeriod, 64 << 10);
         options.MaxMembers = Layout.MaxMembers;
+        options.RequireExistingCluster = false;
         if (Layout.HasFurtherGroup)
             options.Groups.Add(FurtherGroup);
         if (Layout.Shards > 0 && !OmitsShards)

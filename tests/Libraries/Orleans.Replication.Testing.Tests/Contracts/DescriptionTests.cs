@@ -131,7 +131,7 @@ public sealed class DescriptionTests(Builds builds) : IClassFixture<Builds>, IDi
         IHost host = null!;
         host = Host.CreateEmptyApplicationBuilder(null).UseOrleans(silo =>
         {
-            silo.UseLocalhostClustering(ports[0], ports[1]);
+            silo.UseLocalhostClustering(ports[0], ports[1]).FoundFreely();
             silo.AddRaftReplication(options => options.DataDirectory = _folder.FullName);
             silo.AddRaftGrainStorageAsDefault();
             silo.AddStartupTask(async (_, _) =>

@@ -2,6 +2,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Orleans.Configuration;
 using Orleans.Replication.Testing.Silos;
+using Orleans.Replication.TestSupport;
 
 namespace Orleans.Replication.Testing.Tests.Contracts;
 
@@ -47,6 +48,7 @@ public sealed class RefusedBuildTests : IDisposable
         var ports = FreePorts.Take(2);
         using var host = Host.CreateEmptyApplicationBuilder(null).UseOrleans(silo => silo
             .UseLocalhostClustering(ports[0], ports[1])
+            .FoundFreely()
             .AddRaftReplication(options =>
             {
                 options.DataDirectory = _folder.FullName;

@@ -133,7 +133,7 @@ public sealed class OverloadTests
         builder.Configuration.AddInMemoryCollection([new("Orleans:LogConsistency:named:ProviderType", "Raft")]);
         builder.Services.AddRaftReplication(o => o.DataDirectory = folder.Sub("silo")).AddRaftGrainStorage("n")
             .AddReplicatedTable("default", (_, group) => new NamedTable($"table of {group}"));
-        builder.UseOrleans(silo => silo.UseSmallCaches().UseLocalhostClustering(ports[0], ports[1]).AddRaftReplication());
+        builder.UseOrleans(silo => silo.UseSmallCaches().FoundFreely().UseLocalhostClustering(ports[0], ports[1]).AddRaftReplication());
         using var host = builder.Build();
         await host.StartInTimeAsync();
         try
@@ -157,7 +157,7 @@ public sealed class OverloadTests
     private static IHost Build(Action<ISiloBuilder> configure)
     {
         var builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.UseOrleans(silo => configure(silo.UseSmallCaches()));
+        builder.UseOrleans(silo => configure(silo.UseSmallCaches().FoundFreely()));
         return builder.Build();
     }
 

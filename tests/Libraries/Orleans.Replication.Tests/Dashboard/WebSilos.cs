@@ -46,7 +46,7 @@ internal sealed class WebSilos(int voters, string environment = "Development") :
             });
         }
 
-        builder.UseOrleans(silo => Configure(silo).UseSmallCaches()
+        builder.UseOrleans(silo => Configure(silo.FoundFreely()).UseSmallCaches()
             .Configure<ClusterOptions>(cluster => (cluster.ClusterId, cluster.ServiceId) = ("shop", "shop"))
             .Configure<SiloOptions>(options => options.SiloName = name)
             .ConfigureEndpoints(IPAddress.Loopback, ports[0], ports[1])

@@ -7,6 +7,7 @@ using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.EventSourcing;
 using Orleans.GrainDirectory;
+using Orleans.Replication.Model;
 using Orleans.Replication.Providers.Clustering.Membership;
 using Orleans.Replication.Providers.GrainDirectories;
 using Orleans.Replication.Providers.Reminders;
@@ -53,6 +54,7 @@ public sealed class ConfigurationAloneTests
             """)));
         var serializer = new JsonGrainStorageSerializer(null!);
         builder.Services.AddKeyedSingleton<IGrainStorageSerializer>("own", serializer);
+        new FoundingPermit(folder.Sub("data")).Give();
         builder.UseOrleans();
         using var host = builder.Build();
         await host.StartInTimeAsync(TestContext.Current.CancellationToken);

@@ -229,11 +229,6 @@ public sealed class RaftReplicationOptionsTests
             "DisposableDataDirectory is set together with Shards",
             options => Disposable(options).Shards["orders"] = new() { Count = 2 });
         Refused("DisposableDataDirectory is set together with Standby", options => Disposable(options).Standby = true);
-        Refused("RequireExistingCluster is set together with RestoreFrom", options =>
-        {
-            options.RequireExistingCluster = true;
-            options.RestoreFrom = "shop.backup";
-        });
 
         static RaftReplicationOptions Disposable(RaftReplicationOptions options)
         {

@@ -104,7 +104,7 @@ public sealed class RemoteHostingTests
     {
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Configuration.AddInMemoryCollection(settings.Select(s => KeyValuePair.Create(s.Key, (string?)s.Value)));
-        builder.UseOrleans(configure);
+        builder.UseOrleans(silo => configure(silo.FoundFreely()));
         return builder.Build();
     }
 }

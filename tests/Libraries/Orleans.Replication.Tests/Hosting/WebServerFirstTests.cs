@@ -111,6 +111,7 @@ public sealed class WebServerFirstTests : IDisposable
         builder.WebHost.UseKestrelCore().UseUrls(url.ToString());
         builder.Services.AddRoutingCore();
         builder.UseOrleans(silo => silo
+            .FoundFreely()
             .Configure<ClusterOptions>(cluster => (cluster.ClusterId, cluster.ServiceId) = ("test", "test"))
             .ConfigureEndpoints(IPAddress.Loopback, ports[0], ports[1])
             .UseRaftClustering()

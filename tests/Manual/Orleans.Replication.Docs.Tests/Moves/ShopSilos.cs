@@ -126,6 +126,7 @@ internal sealed class ShopSilos(OtherStore store, int count = 1) : IAsyncDisposa
         (builder.Configuration["AdminToken"], builder.Configuration["ClusterSecret"]) = (_token, $"secret-{_token}");
         builder.UseOrleans(silo =>
         {
+            silo.FoundFreely();
             var port = FreePorts.Take(1)[0];
             if (!setup.ToString().Contains("Raft", StringComparison.Ordinal))
                 silo.UseDevelopmentClustering(new IPEndPoint(IPAddress.Loopback, port));

@@ -199,7 +199,7 @@ public sealed class Cluster : IAsyncDisposable
         var builder = NewHost(
         [
             $"DataDirectory={DataDirectory(index)}", $"ListenAddresses:0=/ip4/127.0.0.1/tcp/{Port(index, 0)}",
-            $"AdminToken={AdminToken}", .. discovery, .. Patience, .. _settings,
+            $"AdminToken={AdminToken}", .. discovery, "RequireExistingCluster=false", .. Patience, .. _settings,
         ]);
         builder.Services.AddHealthChecks().AddRaftReplicationHealthChecks();
         return builder.UseOrleans(silo =>

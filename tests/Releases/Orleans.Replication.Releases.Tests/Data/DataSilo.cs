@@ -8,6 +8,7 @@ using Orleans.Configuration;
 using Orleans.Hosting;
 using Orleans.Journaling.Json;
 using Orleans.Replication.Testing.Silos;
+using Orleans.Replication.TestSupport;
 
 namespace Orleans.Replication.Releases.Tests.Data;
 
@@ -110,7 +111,7 @@ internal sealed class DataSilo(int shards) : IAsyncDisposable
         builder.UseOrleans(silo =>
         {
             silo.Configure<ClusterOptions>(cluster => (cluster.ClusterId, cluster.ServiceId) = (Service, Service));
-            silo.ConfigureEndpoints(IPAddress.Loopback, _ports[1], _ports[2]);
+            silo.ConfigureEndpoints(IPAddress.Loopback, _ports[1], _ports[2]).FoundFreely();
             silo.AddRaftReplication(options =>
             {
                 (options.DataDirectory, options.AdminToken, options.AccessToken) =

@@ -83,7 +83,7 @@ internal sealed class ConcertsSilo(IHost host) : IAsyncDisposable
 
     public static async Task<ConcertsSilo> StartAsync(string data, int[] ports)
     {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
+        var builder = HostBuilders.Create();
         var settings = builder.Configuration.GetSection("Orleans:Replication");
         settings["DataDirectory"] = data;
         settings["ListenAddresses:0"] = $"/ip4/127.0.0.1/tcp/{ports[0]}";

@@ -40,7 +40,7 @@ internal static class Lamps
     /// <summary>Starts a single silo with <c>RefuseBreakingChanges</c>, uses it, and stops it in good order.</summary>
     public static async Task RunAsync(string data, int[] ports, Action<ISiloBuilder> build, Func<IServiceProvider, Task> use)
     {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
+        var builder = HostBuilders.Create();
         var settings = builder.Configuration.GetSection("Orleans:Replication");
         settings["DataDirectory"] = data;
         settings["ListenAddresses:0"] = $"/ip4/127.0.0.1/tcp/{ports[0]}";

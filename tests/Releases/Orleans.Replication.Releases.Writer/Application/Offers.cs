@@ -105,7 +105,7 @@ internal sealed class OffersSilo(IHost host) : IAsyncDisposable
 
     public static async Task<OffersSilo> StartAsync(string data, int[] ports, Action<ISiloBuilder>? configure = null)
     {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
+        var builder = HostBuilders.Create();
         var settings = builder.Configuration.GetSection("Orleans:Replication");
         settings["DataDirectory"] = data;
         settings["ListenAddresses:0"] = $"/ip4/127.0.0.1/tcp/{ports[0]}";

@@ -54,7 +54,7 @@ internal static class Parcels
     public static IHost CreateSilo(string data, int[] ports, bool isVoter, Action<ISiloBuilder> build)
     {
         var own = isVoter ? ports[..2] : ports[2..];
-        var builder = Microsoft.Extensions.Hosting.Host.CreateEmptyApplicationBuilder(null);
+        var builder = HostBuilders.Create();
         var settings = builder.Configuration.GetSection("Orleans:Replication");
         settings["DataDirectory"] = data;
         settings["DisposableDataDirectory"] = isVoter ? "false" : "true";

@@ -125,7 +125,7 @@ internal sealed class Silos : IAsyncDisposable
 
     private IHost Build(string data, int index, Action<ISiloBuilder>? configure)
     {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
+        var builder = HostBuilders.Create();
         builder.Configuration.AddInMemoryCollection(SettingsOf(data, index).Select(
             setting => KeyValuePair.Create<string, string?>($"Orleans:Replication:{setting.Key}", setting.Value)));
         builder.Logging.AddSimpleConsole().SetMinimumLevel(LogLevel.Critical);

@@ -23,6 +23,7 @@ builder.UseOrleans(silo => silo
     .AddRaftReplication(options =>
     {
         options.DataDirectory = args[0];
+        options.RequireExistingCluster = false;
         options.StrictGrains = true;
         options.RefuseBreakingChanges = true;
         foreach (var peer in args[3].Split(','))

@@ -127,6 +127,12 @@ internal sealed partial class FoundingRestore(
                     Save(new() { Plan = _progress!.Plan, IsDone = true });
                 var facts = await AskAllAsync(peers, founders, began, cancellationToken).ConfigureAwait(false);
                 var step = RestoreRules.Next(transport.PeerId, Report, facts);
+                if (founders.Count > 0 && _progress is null && step.Action != RestoreAction.Found
+                    && FoundingGate.FindReasonToWait(options.Value) is { } refusal)
+                {
+                    step = new(RestoreAction.Wait, refusal);
+                }
+
                 if (step.Action != RestoreAction.Wait)
                     await share.StopAsync().ConfigureAwait(false);
                 if (Take(step, founders, problem))
@@ -138,6 +144,7 @@ internal sealed partial class FoundingRestore(
                     && (text != reason || time.GetElapsedTime(loggedAt) > LoggingInterval))
                 {
                     (reason, loggedAt) = (text, time.GetTimestamp());
+                    discovery.WaitsFor = text;
                     LogWaiting(text);
                 }
             }
@@ -149,6 +156,7 @@ internal sealed partial class FoundingRestore(
         }
 
         _path = null;
+        discovery.WaitsFor = null;
         _callers.Clear();
         _files.Delete(_files.Backup);
     }

@@ -1,6 +1,5 @@
 using Google.Protobuf;
 using Orleans.Replication.Model;
-using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Backups;
 using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Raft.Storage;
@@ -23,23 +22,7 @@ internal sealed class RestoreFiles(string dataDirectory)
     public string Unfinished => Path.Combine(dataDirectory, DataFolder.RestoreUnfinished);
 
     /// <summary>Returns the incarnation of the cluster that the folder is a member of (<see cref="RestoreReport.Cluster"/>).</summary>
-    public string ReadCluster()
-    {
-        var folder = GroupFolder.PathOf(dataDirectory, ReplicationGroups.Default);
-        try
-        {
-            return MembersFile.Read(Path.Combine(folder, "members")) switch
-            {
-                null => Directory.Exists(folder) && Directory.EnumerateDirectories(folder).Any() ? Incarnation.Unknown : string.Empty,
-                { IsNew: true } => string.Empty,
-                var members => members.Incarnation ?? Incarnation.Unknown,
-            };
-        }
-        catch (RaftStorageException)
-        {
-            return Incarnation.Unknown;
-        }
-    }
+    public string ReadCluster() => DataFolder.ReadCluster(dataDirectory);
 
     /// <summary>Returns null if no restore has begun, or if its groups were removed after their start.</summary>
     /// <exception cref="IOException">The file is damaged.</exception>

@@ -102,6 +102,9 @@ internal sealed record Settings(OtherStore OldStore, OtherStore NextStore)
 
     public string? RestoreFrom { get; init; }
 
+    /// <summary>True if silos without data wait for the command <c>init</c>, as in production.</summary>
+    public bool NeedsInit { get; init; }
+
     /// <summary>The store for a backup every two minutes, and a recovery point every five seconds; null for none.</summary>
     public PointStore? Points { get; init; }
 
@@ -226,6 +229,7 @@ internal sealed record Settings(OtherStore OldStore, OtherStore NextStore)
         (options.ClusterSecret, options.AdminToken, options.AccessToken) = (Secret + "-cluster", Secret, Secret + "-access");
         (options.DataDirectory, options.RestoreFrom, options.LogSegmentBytes) = (node.Machine.Folder, RestoreFrom, 64 << 10);
         options.DeadVoterGracePeriod = TimeSpan.FromHours(1);
+        options.RequireExistingCluster = NeedsInit;
         var number = node.Machine.Id[0] - 'A';
         (options.Zone, options.Standby) = (HasZones ? $"zone-{number % 3}" : null, HasStandby && number == 3);
         options.StandbyJoinsOrleans = StandbyJoinsOrleans;

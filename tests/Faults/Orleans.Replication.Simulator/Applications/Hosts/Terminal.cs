@@ -1,8 +1,6 @@
 using System.Text;
 using Microsoft.AspNetCore.Connections;
 using Orleans.Replication.Cli;
-using Orleans.Replication.Cluster.Messages;
-using Orleans.Replication.Network.Rpc;
 using Orleans.Replication.Network.Transport;
 using Orleans.Replication.Simulator.Silos;
 
@@ -89,8 +87,8 @@ internal sealed class Terminal(Deployment deployment, string id = "T") : Peer(de
 
         public Libp2p.PeerId Silo => Libp2p.PeerId.Parse(silo);
 
-        public ValueTask<ConnectionContext> OpenAsync(CancellationToken cancellationToken) =>
-            transport.ConnectAsync(silo, RpcExchange<AdminResponse>.Protocol, cancellationToken);
+        public ValueTask<ConnectionContext> OpenAsync(string protocol, CancellationToken cancellationToken) =>
+            transport.ConnectAsync(silo, protocol, cancellationToken);
 
         public ValueTask DisposeAsync() => transport.DisposeAsync();
     }

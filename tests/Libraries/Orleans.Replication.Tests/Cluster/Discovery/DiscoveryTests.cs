@@ -375,6 +375,7 @@ public sealed class DiscoveryTests : IDisposable
     private static SiloDiscovery CreateDiscovery(
         ISiloTransport transport, IOptions<RaftReplicationOptions> options, TimeProvider time, ILoggerFactory loggers)
     {
+        options.Value.RequireExistingCluster = false;
         var environment = new SiloEnvironment(new ServiceCollection().BuildServiceProvider(), loggers);
         var cluster = Options.Create(new ClusterOptions { ClusterId = "test" });
         return new(transport, environment, options, cluster, time, new LifecycleLoops(loggers, time), loggers);

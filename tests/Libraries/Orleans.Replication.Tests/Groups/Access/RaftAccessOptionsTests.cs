@@ -103,7 +103,7 @@ public sealed class RaftAccessOptionsTests
     private static IHost BuildSilo(Action<ISiloBuilder> configure)
     {
         var builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.UseOrleans(silo => configure(silo.UseLocalhostClustering()));
+        builder.UseOrleans(silo => configure(silo.UseLocalhostClustering().FoundFreely()));
         return builder.Build();
     }
 }

@@ -174,7 +174,7 @@ internal sealed class SiloCluster : IAsyncDisposable
         {
             var builder = Microsoft.Extensions.Hosting.Host.CreateEmptyApplicationBuilder(null);
             builder.Logging.SetMinimumLevel(LogLevel.Information).AddProvider(TestLog.Instance);
-            builder.UseOrleans(silo => Configure(silo.UseSmallCaches(), all));
+            builder.UseOrleans(silo => Configure(silo.UseSmallCaches().FoundFreely(), all));
             if (more is not null)
                 builder.UseOrleans(more);
             return builder.Build();

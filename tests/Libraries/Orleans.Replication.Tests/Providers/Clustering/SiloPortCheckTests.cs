@@ -28,6 +28,7 @@ public sealed class SiloPortCheckTests
         // Other silos can join this one. The later call of UseRaftClustering replaces the development clustering.
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.UseOrleans(silo => silo
+            .FoundFreely()
             .UseLocalhostClustering()
             .ConfigureEndpoints(IPAddress.Loopback, port, gatewayPort: 0, listensEverywhere)
             .AddRaftReplication(options =>
