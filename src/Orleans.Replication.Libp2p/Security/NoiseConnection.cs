@@ -49,9 +49,6 @@ internal sealed class NoiseConnection : SecureConnection
         /// <summary>Decrypts all frames that have already arrived. A frame without plaintext is valid and adds no data.</summary>
         protected override bool Take(ReadResult received)
         {
-            if (received.IsCanceled)
-                throw new OperationCanceledException("The read of the underlying connection was cancelled.");
-
             var buffer = received.Buffer;
             var count = 0;
             while (NoiseFrame.TryRead(ref buffer, out var message))
@@ -59,7 +56,11 @@ internal sealed class NoiseConnection : SecureConnection
 
             var truncated = received.IsCompleted && !buffer.IsEmpty;
             raw.AdvanceTo(buffer.Start, buffer.End);
-            if (count == 0 && truncated)
+
+            // The reader still gets the data that has arrived before the cancellation.
+            if (received.IsCanceled)
+                CancelPendingRead();
+            else if (count == 0 && truncated)
                 throw new EndOfStreamException("The connection ended within a Noise frame.");
             return count > 0 || !received.IsCompleted;
         }
@@ -101,7 +102,7 @@ internal sealed class NoiseConnection : SecureConnection
         protected override async ValueTask SendAsync(ReadOnlyMemory<byte> bytes, CancellationToken cancellationToken)
         {
             Encrypt(bytes.Span);
-            await raw.FlushAsync(cancellationToken).ConfigureAwait(false);
+            Outcome = await raw.FlushAsync(cancellationToken).ConfigureAwait(false);
         }
 
         private void Encrypt(ReadOnlySpan<byte> plaintext)

@@ -58,7 +58,10 @@ internal abstract class ContiguousPipeReader<TReceived>(int initialBytes) : Pipe
         _start = start;
         _needsMore = seen == _end;
         if (_start == _end)
+        {
             _start = _end = 0;
+            _array = ContiguousPipe.KeepIfSmall(_array);
+        }
     }
 
     /// <inheritdoc/>
@@ -199,6 +202,9 @@ internal abstract class ContiguousPipeWriter(int initialBytes) : PipeWriter
     /// <inheritdoc/>
     public sealed override long UnflushedBytes => _count;
 
+    /// <summary>The result of a flush. <see cref="SendAsync"/> sets it if the layer below is a pipe.</summary>
+    protected FlushResult Outcome { get; set; }
+
     /// <inheritdoc/>
     public sealed override Memory<byte> GetMemory(int sizeHint = 0)
     {
@@ -240,7 +246,8 @@ internal abstract class ContiguousPipeWriter(int initialBytes) : PipeWriter
         {
             await SendAsync(_array.AsMemory(0, _count), cancellationToken).ConfigureAwait(false);
             _count = 0;
-            return default;
+            _array = ContiguousPipe.KeepIfSmall(_array);
+            return Outcome;
         }
         catch (Exception error)
         {
@@ -267,4 +274,18 @@ internal abstract class ContiguousPipeWriter(int initialBytes) : PipeWriter
 
     /// <summary>Sends all bytes. The buffer is reused when the task completes.</summary>
     protected abstract ValueTask SendAsync(ReadOnlyMemory<byte> bytes, CancellationToken cancellationToken);
+}
+
+file static class ContiguousPipe
+{
+    private const int MaxKeptBytes = 1 << 20;
+
+    /// <summary>Returns an empty array to the pool if one large message has made it grow. A connection may last for months.</summary>
+    public static byte[]? KeepIfSmall(byte[]? array)
+    {
+        if (array is not { Length: > MaxKeptBytes })
+            return array;
+        ArrayPool<byte>.Shared.Return(array);
+        return null;
+    }
 }

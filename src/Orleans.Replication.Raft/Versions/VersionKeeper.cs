@@ -42,6 +42,9 @@ internal sealed partial class VersionKeeper(
     /// <inheritdoc cref="UpgradeHold.Held"/>
     public TimeSpan? Held => _hold.Held;
 
+    /// <inheritdoc cref="RaftGroupOptions.RiseDelay"/>
+    public TimeSpan Delay => options.RiseDelay?.Invoke() ?? TimeSpan.Zero;
+
     /// <summary>The processes that kept the version from rising when they were last asked.</summary>
     public IReadOnlyList<VersionReport> Obstacles => IsBehind ? FindObstacles(_reports) : [];
 
@@ -160,7 +163,8 @@ internal sealed partial class VersionKeeper(
         _hold.Observe(reports, options.NewestVersion);
         if (FindObstacles(reports).Count > 0 || !Leads)
             return;
-        if (mayRiseAtOnce || (options.UpgradeHoldTime != Timeout.InfiniteTimeSpan && Held >= options.UpgradeHoldTime))
+        var hasHeld = options.UpgradeHoldTime != Timeout.InfiniteTimeSpan && Held >= options.UpgradeHoldTime;
+        if (mayRiseAtOnce || (hasHeld && Delay == TimeSpan.Zero))
         {
             await ProposeAsync(options.NewestVersion, cancellationToken).ConfigureAwait(false);
         }

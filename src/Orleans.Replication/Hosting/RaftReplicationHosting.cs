@@ -104,7 +104,7 @@ public static partial class RaftReplicationExtensions
     {
         ArgumentNullException.ThrowIfNull(builder);
         RemoteAccess.Add(builder.Services, configure);
-        return builder;
+        return builder.UseGatewayToken();
     }
 
     /// <summary>

@@ -38,6 +38,7 @@ internal sealed class DataCluster(string folder, params string[] settings) : IAs
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.UseOrleansClient(client => client
             .Configure<ClusterOptions>(options => options.ClusterId = options.ServiceId = BenchSilo.Cluster)
+            .UseGatewayToken(BenchSilo.GatewayToken)
             .UseStaticClustering([.. Plan.Select(silo => new IPEndPoint(IPAddress.Loopback, silo.GatewayPort))]));
         var host = builder.Build();
         await host.StartAsync(cancellationToken);

@@ -40,6 +40,7 @@ internal sealed class GrainTarget : ILoadTarget, IAsyncDisposable
         {
             client.Configure<ClusterOptions>(options => (options.ClusterId, options.ServiceId) = ("keyvalue", "keyvalue"));
             client.Configure<ConnectionOptions>(options => options.ConnectionsPerEndpoint = ConnectionsPerGateway);
+            client.UseGatewayToken(Silos.BenchSilo.GatewayToken);
             client.UseStaticClustering([.. (gateways ?? cluster.GatewayPorts).Select(port => new IPEndPoint(IPAddress.Loopback, port))]);
         });
         var host = builder.Build();

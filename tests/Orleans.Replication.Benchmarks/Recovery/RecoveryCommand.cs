@@ -40,9 +40,13 @@ internal sealed class RecoveryCommand : Command
             return 0;
         }
 
-        var limit = new Dictionary<string, string> { ["DOTNET_GCHeapHardLimit"] = $"{(long)arguments.GetValue(_heap) << 20:X}" };
+        var variables = new Dictionary<string, string>
+        {
+            ["DOTNET_GCHeapHardLimit"] = $"{(long)arguments.GetValue(_heap) << 20:X}",
+            ["Orleans__Replication__GatewayToken"] = Silos.BenchSilo.GatewayToken,
+        };
         await using var cluster = await KeyValueCluster.StartAsync(
-            work.FullName, prepare: silo => silo.Variables = limit, cancellationToken: cancellationToken);
+            work.FullName, prepare: silo => silo.Variables = variables, cancellationToken: cancellationToken);
         var leader = await cluster.WaitForLeaderAsync(cancellationToken);
         var wiped = cluster.Silos.First(silo => silo != leader);
         var gateways = cluster.Silos.Select((silo, i) => (silo, Port: cluster.GatewayPorts[i])).Where(gateway => gateway.silo != wiped).Select(gateway => gateway.Port).ToArray();

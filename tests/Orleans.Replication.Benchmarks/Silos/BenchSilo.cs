@@ -55,6 +55,9 @@ internal sealed record BenchSilo(string Folder, int SiloPort, int GatewayPort, S
     /// <summary>The cluster id of all measurements. Each has its own ports and its own store.</summary>
     public const string Cluster = "bench";
 
+    /// <summary>The token of the clients. Silos with another clustering ignore it.</summary>
+    public const string GatewayToken = "gateway-token-of-the-measurement";
+
     /// <summary>The name of the shard set, and of the grain storage that uses it.</summary>
     public const string ShardSet = "bench";
 
@@ -167,6 +170,7 @@ internal sealed record BenchSilo(string Folder, int SiloPort, int GatewayPort, S
                 {
                     options.DataDirectory = Folder;
                     options.RequireExistingCluster = false;
+                    options.GatewayToken = GatewayToken;
                     foreach (var peer in Servers)
                         options.Peers.Add(peer);
                     if (Shards > 0)

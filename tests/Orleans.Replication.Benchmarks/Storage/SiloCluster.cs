@@ -22,6 +22,7 @@ internal sealed class SiloCluster : IAsyncDisposable
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.UseOrleansClient(client => client
             .UseStaticClustering([.. gatewayPorts.Select(port => new IPEndPoint(IPAddress.Loopback, port))])
+            .UseGatewayToken(BenchSilo.GatewayToken)
             .Configure<ClusterOptions>(options => (options.ClusterId, options.ServiceId) = (BenchSilo.Cluster, BenchSilo.Cluster)));
         _client = builder.Build();
     }

@@ -63,6 +63,7 @@ internal sealed partial class AccessClient : IAsyncDisposable
     private readonly ConcurrentDictionary<string, RemoteSession> _sessions = new(StringComparer.Ordinal);
     private readonly ConcurrentDictionary<string, RemoteWrites> _writes = new(StringComparer.Ordinal);
     private readonly ConcurrentDictionary<string, Func<bool>> _isHere = new(StringComparer.Ordinal);
+    private volatile int _clusterVersion;
 
     /// <summary>Creates the client of a process without replicas, with a transport of its own.</summary>
     public AccessClient(
@@ -102,6 +103,9 @@ internal sealed partial class AccessClient : IAsyncDisposable
 
     /// <summary>The access token of the silos.</summary>
     public RpcToken Token => field ??= _options.AccessTokens();
+
+    /// <summary>The highest cluster version that a silo has reported; 0 before the first report.</summary>
+    public int ClusterVersion => _clusterVersion;
 
     /// <summary>The last silo that did not serve a request, and the reason; null when the last request was served.</summary>
     public string? Problem { get; private set; }
@@ -299,9 +303,11 @@ internal sealed partial class AccessClient : IAsyncDisposable
             _incarnations[group] = incarnation;
     }
 
-    /// <summary>Stores the incarnation of the group, if the response contains it.</summary>
+    /// <summary>Stores the cluster version and the incarnation of the group, if the response contains them.</summary>
     public void Learn(string group, AccessResponse response)
     {
+        if (response.ClusterVersion > _clusterVersion)
+            _clusterVersion = ClusterVersions.Of(response.ClusterVersion);
         if (response.HasIncarnation)
             _incarnations.TryAdd(group, response.Incarnation);
     }

@@ -88,6 +88,10 @@ internal sealed class AccessService(
                 return null;
             case AccessRequest.KindOneofCase.Query:
                 return Complete(await QueryAsync(group, request.Query, cancellationToken).ConfigureAwait(false));
+            case AccessRequest.KindOneofCase.CheckClient:
+                var check = request.CheckClient;
+                var proof = options.Value.TokensOfClients().Accept(check.Proofs, check.Client, check.Gateway);
+                return Complete(new AccessResponse { ProofForClient = proof?.Answer ?? "" });
             case AccessRequest.KindOneofCase.ReadAt:
                 await SendAsync(await ReadAtAsync(group, request.ReadAt, cancellationToken).ConfigureAwait(false)).ConfigureAwait(false);
                 return null;
@@ -119,6 +123,7 @@ internal sealed class AccessService(
             var status = group.GetStatus();
             if (status.Incarnation is { } incarnation)
                 response.Incarnation = incarnation;
+            response.ClusterVersion = (uint)status.ClusterVersion;
 
             // Callers of release 0.8.0 use these features only after a silo has reported them.
             response.OffersSessions = true;

@@ -40,9 +40,8 @@ internal sealed partial class RpcHost : IDisposable
         Connections = new ConnectionPolicy(
             transport, isMember, services.SelectMany(service => service.Callers.Administrators).ToHashSet(), services.Any(service => service.Callers.IsOpen), time);
         _requests = _meter.CreateCounter<long>("orleans.replication.rpc.requests", "{request}", "Requests whose caller was admitted, by 'service' and 'kind'.");
-        _refused = _meter.CreateCounter<long>("orleans.replication.rpc.refused", "{request}", "Requests that were refused, by 'service' and 'reason'.");
-        _previous = _meter.CreateCounter<long>(
-            "orleans.replication.rpc.previous_secret", "{request}", "Requests with the previous value of a secret, by 'option'.");
+        _refused = CountRefusals(_meter);
+        _previous = CountPreviousSecrets(_meter);
         _meter.CreateObservableUpDownCounter(
             "orleans.replication.rpc.connections", () => Connections.Authenticated, "{connection}", "Connections of authenticated clients, tools, and silos that are not members.");
         foreach (var service in services)
@@ -56,6 +55,12 @@ internal sealed partial class RpcHost : IDisposable
     public TimeProvider Time { get; }
 
     public void Dispose() => _meter.Dispose();
+
+    public static Counter<long> CountRefusals(Meter meter) => meter.CreateCounter<long>(
+        "orleans.replication.rpc.refused", "{request}", "Requests that were refused, by 'service' and 'reason'.");
+
+    public static Counter<long> CountPreviousSecrets(Meter meter) => meter.CreateCounter<long>(
+        "orleans.replication.rpc.previous_secret", "{request}", "Requests with the previous value of a secret, by 'option'.");
 
     /// <summary>True for the callers that <see cref="RpcCallers.Members"/> means.</summary>
     public static bool IsMember(IReplicationHost replication, string peer, string group) => replication.Groups.Any(candidate =>

@@ -71,6 +71,33 @@ internal sealed class RpcToken(string option, params IEnumerable<string?> values
         CryptographicOperations.FixedTimeEquals(Encoding.UTF8.GetBytes(received), Encoding.UTF8.GetBytes(Prove(value, from, self))));
 }
 
+/// <summary>A correct proof of a secret.</summary>
+/// <param name="Answer">The proof of the same value in the other direction.</param>
+/// <param name="PreviousOf">The name of the option, if the value is its previous one.</param>
+internal sealed record AcceptedProof(string Answer, string? PreviousOf);
+
+/// <summary>For a connection whose caller has only one attempt. It sends a proof of each value that it has.</summary>
+internal static class RpcProofs
+{
+    /// <summary>More than the values of a caller. It limits the work for an unauthenticated peer.</summary>
+    private const int MaxProofs = 8;
+
+    public static IEnumerable<string> ProveAll(this IEnumerable<RpcToken> tokens, string self, string to) =>
+        tokens.SelectMany(token => token.ValuesFor(to)).Select(value => RpcToken.Prove(value, self, to));
+
+    /// <returns>The first correct proof; null if there is none.</returns>
+    public static AcceptedProof? Accept(this IReadOnlyList<RpcToken> tokens, IEnumerable<string> proofs, string from, string self)
+    {
+        foreach (var proof in proofs.Take(MaxProofs))
+        {
+            if (tokens.FirstOrDefault(token => token.IsProof(proof, from, self)) is { } proven)
+                return new(proven.Answer(proof, from, self), proven.IsProofOfPrevious(proof, from, self) ? proven.Option : null);
+        }
+
+        return null;
+    }
+}
+
 /// <summary>Creates the token of each option, with its current and its previous value.</summary>
 internal static class RpcTokens
 {
@@ -91,6 +118,9 @@ internal static class RpcTokens
 
     public static RpcToken GatewayTokens(this RaftReplicationOptions options) =>
         new(nameof(options.GatewayToken), options.GatewayToken, options.PreviousGatewayToken);
+
+    /// <summary>The tokens that allow grain calls.</summary>
+    public static RpcToken[] TokensOfClients(this RaftReplicationOptions options) => [options.GatewayTokens(), options.AccessTokens()];
 
     /// <summary>The tokens of the tool and of clients.</summary>
     public static RpcToken TokensOfCallers(this RaftReplicationOptions options) => new(

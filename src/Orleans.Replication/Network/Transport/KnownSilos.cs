@@ -45,6 +45,9 @@ internal sealed class KnownSilos
     /// <summary>The number of other members that are not connected; 0 before the silo has started.</summary>
     public int Missing => _kept.Keys.Count(peer => !_transport.IsConnected(peer));
 
+    /// <summary>True when the peer is another current member.</summary>
+    public bool Contains(string peerId) => _kept.ContainsKey(peerId);
+
     /// <summary>True when the peer is a current or a former member. Both may connect.</summary>
     public bool MayConnect(string peerId) => _admitted.ContainsKey(peerId) || IsTrusted(peerId);
 
@@ -135,8 +138,6 @@ internal sealed class KnownSilos
         if (Contains(peerId))
             Lost?.Invoke();
     }
-
-    private bool Contains(string peerId) => _kept.ContainsKey(peerId);
 
     private IEnumerable<EndPoint> EndPointsOf(string peerId) => _transport.GetAddresses(peerId).Select(ClusterPeers.TcpEndPointOf).OfType<EndPoint>();
 }

@@ -1,5 +1,4 @@
 using System.Runtime.CompilerServices;
-using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Logging;
@@ -54,8 +53,7 @@ public static partial class RaftReplicationExtensions
         services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(provider => provider.GetRequiredService<LostProcesses>());
         services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(provider => provider.GetRequiredService<JoinWait>());
         services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>, SameTransport>();
-        services.AddSingleton(CreateHandshake);
-        services.AddOptions<SiloConnectionOptions>().PostConfigure<ClusterHandshake>((options, handshake) => handshake.AddTo(options));
+        AddPortProofs(services);
         services.AddSingleton(CreateMembershipTable);
         services.AddSingleton<ISiloPeers, SiloPeers>();
 
@@ -82,7 +80,7 @@ public static partial class RaftReplicationExtensions
 
     /// <summary>
     /// Gets the gateways from the silos, over libp2p. The client creates its own identity, which the silos do not need to know. The client needs the
-    /// <see cref="RaftGatewayListOptions.AccessToken"/>, unless its seeds have peer ids and each silo enables
+    /// <see cref="RaftGatewayListOptions.GatewayToken"/>, which it also proves to the gateways, unless its seeds have peer ids and each silo enables
     /// <see cref="RaftClusteringOptions.ServeGateways"/>.
     /// </summary>
     /// <remarks>
@@ -113,10 +111,9 @@ public static partial class RaftReplicationExtensions
         if (services.Any(descriptor => descriptor.ImplementationType == typeof(RaftGatewayListProvider)))
             return builder;
 
-        services.AddOptions<RaftGatewayListOptions>().PostConfigure<IServiceProvider>(UseAccessOptions);
+        AddClientProof(services);
         services.ConfigureFormatter<RaftGatewayListOptions>();
         services.AddTransient<IConfigurationValidator, RaftGatewayListOptionsValidator>();
-        SiloTime.AddTo(services);
         services.AddSingleton<IGatewayListProvider, RaftGatewayListProvider>();
         services.AddSingleton<GatewayRefresh>();
         GatewayConnections.AddTo(services);
@@ -146,24 +143,6 @@ public static partial class RaftReplicationExtensions
         if (isUnchanged && services.GetRequiredService<InternalParts>().Has(ClientGateways.Parts))
             options.GatewayListRefreshPeriod = TimeSpan.FromSeconds(1);
     }
-
-    /// <summary>A client writes its seeds and its token only once.</summary>
-    private static void UseAccessOptions(RaftGatewayListOptions options, IServiceProvider services)
-    {
-        var access = services.GetRequiredService<IOptions<RaftAccessOptions>>().Value;
-        var section = services.GetService<IConfiguration>()?.GetSection(RaftReplicationOptions.ConfigurationSection);
-        if (options.Seeds is null or [])
-            options.Seeds = [.. access.Seeds ?? []];
-        options.GatewayToken ??= access.GatewayToken ?? section?[nameof(access.GatewayToken)];
-        options.AccessToken ??= access.AccessToken ?? section?[nameof(access.AccessToken)] ?? options.GatewayToken;
-        options.PreviousAccessToken ??= access.PreviousAccessToken ?? section?[nameof(access.PreviousAccessToken)];
-    }
-
-    private static ClusterHandshake CreateHandshake(IServiceProvider services) => new(
-        services.GetRequiredService<IOptions<ClusterOptions>>(),
-        () => services.GetRequiredKeyedService<IGroupClient>(services.GetRequiredService<IOptions<RaftClusteringOptions>>().Value.Group),
-        SiloTime.Of(services),
-        services.GetRequiredService<ILoggerFactory>().CreateLogger(LogCategories.ClusterHandshake));
 
     private static RaftMembershipTable CreateMembershipTable(IServiceProvider services)
     {

@@ -22,9 +22,9 @@ public sealed class RaftClusteringOptions
     public bool VoteAgainstLostProcesses { get; set; } = true;
 
     /// <summary>
-    /// Whether this silo sends the addresses of the gateways to clients. Then a client needs only a seed (<c>clientBuilder.UseRaftClustering(…)</c>). Any peer can connect to the silo's libp2p port and
-    /// use this read-only protocol: up to 32 peers at once, each for up to 10 seconds, without taking connections from members. Default: false, which allows only members and administrators. Set it on
-    /// every silo.
+    /// Whether this silo serves Orleans clients without a token. Everyone who reaches its gateway can then call every grain, unless
+    /// the application checks its clients, for example with mutual TLS. Everyone can also read the addresses of the gateways: up to
+    /// 32 peers at once, each for up to 10 seconds. A gateway over libp2p still requires a token. Default: false. Set it on every silo.
     /// </summary>
     public bool ServeGateways { get; set; }
 }

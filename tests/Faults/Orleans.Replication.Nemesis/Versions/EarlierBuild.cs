@@ -11,7 +11,7 @@ internal sealed class EarlierBuild(string folder)
 
     private const int NoSuchCommit = 3;
 
-    private static readonly string Root = Path.GetFullPath(Path.Combine(AppContext.BaseDirectory, "../../../../../.."));
+    public static readonly string Root = Path.GetFullPath(Path.Combine(AppContext.BaseDirectory, "../../../../../.."));
 
     /// <summary>Drills run in parallel, and a second build would delete the folder of the first.</summary>
     private static readonly ConcurrentDictionary<string, Lazy<Task<EarlierBuild>>> Builds = [];
@@ -28,6 +28,12 @@ internal sealed class EarlierBuild(string folder)
         "Orleans.Replication.Nemesis.Silo.dll");
 
     public string Tool => Output("src/Orleans.Replication.Cli", "orleans-replication.dll");
+
+    /// <summary>The folder of the packages, which <c>build-release.sh --pack</c> fills.</summary>
+    public string Feed => Path.Combine(folder, "feed");
+
+    /// <summary>The version of those packages.</summary>
+    public string Version => $"0.0.0-r{Path.GetFileName(folder)}";
 
     /// <summary>Builds the commit, unless that was done before. Skips the test if this clone lacks the commit.</summary>
     public static Task<EarlierBuild> GetAsync(string commit, CancellationToken cancellationToken) =>

@@ -26,7 +26,7 @@ internal sealed partial class RaftGatewayListProvider : IGatewayListProvider
         $"Give the silos and this client the same {nameof(RaftReplicationOptions.GatewayToken)}, "
         + "which allows only grain calls. "
         + $"Set {nameof(RaftClusteringOptions)}.{nameof(RaftClusteringOptions.ServeGateways)} on the silos only if "
-        + "everyone may read the addresses of the gateways.";
+        + "everyone may call grains.";
 
     private const int MaxParallelRequests = 3;
 
@@ -53,7 +53,8 @@ internal sealed partial class RaftGatewayListProvider : IGatewayListProvider
     /// <summary>Null when Orleans' connections do not use libp2p.</summary>
     private readonly AccessClient? _access;
 
-    // Both are null outside an Orleans client.
+    // All three are null outside an Orleans client.
+    private readonly ClientProof? _proof;
     private readonly GatewayConnections? _gateways;
     private readonly GatewayRefresh? _refresh;
 
@@ -71,8 +72,10 @@ internal sealed partial class RaftGatewayListProvider : IGatewayListProvider
         ClientConnections? connections = null,
         ClientTransportFactory? createTransport = null,
         GatewayConnections? gatewayConnections = null,
-        GatewayRefresh? refresh = null)
+        GatewayRefresh? refresh = null,
+        ClientProof? proof = null)
     {
+        _proof = proof;
         _gateways = gatewayConnections;
         _refresh = refresh;
         _createTransport = createTransport ?? Libp2pTransport.CreateClient;
@@ -116,8 +119,9 @@ internal sealed partial class RaftGatewayListProvider : IGatewayListProvider
         if (TryBegin(ref _handshakeAt, interval))
             await RefreshOverLibp2pAsync(cancellationToken).ConfigureAwait(false);
 
-        var listed = Volatile.Read(ref _last)!.Gateways;
-        return _gateways?.Choose(listed) ?? [.. listed];
+        var list = Volatile.Read(ref _last)!;
+        _proof?.IsRequired = list.RequiresProof;
+        return _gateways?.Choose(list.Gateways) ?? [.. list.Gateways];
     }
 
     /// <summary>Asks the silo of the last list again. Only a list that follows the last one counts.</summary>

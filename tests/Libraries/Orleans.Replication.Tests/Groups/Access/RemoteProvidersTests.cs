@@ -38,7 +38,7 @@ public sealed class RemoteProvidersTests : IAsyncLifetime
         {
             _remote.Add(TestSilo.Create(silo => WithProviders(silo)
                 .UseRemoteRaftReplication(options => (options.Seeds, options.AccessToken) = ([_replicas.Peer(0), _replicas.Peer(1)], AccessCluster.Token))
-                .UseRaftClustering()
+                .UseRaftClustering(options => options.ServeGateways = true)
                 .AddRaftGrainStorageAsDefault()));
         }
 

@@ -8,7 +8,7 @@ public sealed class RunningCluster : IAsyncLifetime
     internal SiloCluster Cluster => _cluster!;
 
     /// <inheritdoc/>
-    public async ValueTask InitializeAsync() => _cluster = await SiloCluster.CreateSteadyAsync(3);
+    public async ValueTask InitializeAsync() => _cluster = await SiloCluster.CreateSteadyAsync(3, SiloCluster.AdmitClients);
 
     /// <inheritdoc/>
     public ValueTask DisposeAsync() => _cluster!.DisposeAsync();

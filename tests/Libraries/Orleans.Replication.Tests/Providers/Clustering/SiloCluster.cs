@@ -16,6 +16,8 @@ namespace Orleans.Replication.Tests.Providers.Clustering;
 /// </summary>
 internal sealed class SiloCluster : IAsyncDisposable
 {
+    public const string GatewayToken = "the-token-of-the-clients";
+
     private readonly TestFolder _folder = new();
     private readonly Member[] _members;
     private IHost? _client;
@@ -51,6 +53,9 @@ internal sealed class SiloCluster : IAsyncDisposable
         options.ProbeTimeout = options.TableRefreshTimeout = TimeSpan.FromSeconds(1);
         options.NumMissedProbesLimit = 8;
     }
+
+    /// <summary>Lets clients with the <see cref="GatewayToken"/> call grains.</summary>
+    public static void AdmitClients(ISiloBuilder silo) => silo.AddRaftReplication(options => options.GatewayToken = GatewayToken);
 
     public bool IsRunning(int silo) => _members[silo].Host is not null;
 
@@ -109,9 +114,10 @@ internal sealed class SiloCluster : IAsyncDisposable
     /// <summary>Gives a stopped silo new Orleans addresses, as a pod has after a restart. Its data folder stays.</summary>
     public void Move(int silo) => _members[silo].Move();
 
-    /// <summary>A client outside the silos, which knows nothing but a static list of their gateways.</summary>
-    public Task<IClusterClient> ConnectClientAsync() =>
-        ConnectClientAsync(client => client.UseStaticClustering([.. _members.Select(m => new IPEndPoint(IPAddress.Loopback, m.GatewayPort))]));
+    /// <summary>A client outside the silos, with a static list of their gateways. The silos need <see cref="AdmitClients"/>.</summary>
+    public Task<IClusterClient> ConnectClientAsync() => ConnectClientAsync(client => client
+        .UseStaticClustering([.. _members.Select(m => new IPEndPoint(IPAddress.Loopback, m.GatewayPort))])
+        .UseGatewayToken(GatewayToken));
 
     /// <summary>A client outside the silos.</summary>
     public async Task<IClusterClient> ConnectClientAsync(Action<IClientBuilder> configure)

@@ -14,7 +14,7 @@ public sealed class ClientReadsTests(ITestOutputHelper output) : IAsyncLifetime
 
     private SiloCluster Cluster => _cluster ?? throw new InvalidOperationException("The cluster was not started.");
 
-    public async ValueTask InitializeAsync() => _cluster = await SiloCluster.CreateAsync(3);
+    public async ValueTask InitializeAsync() => _cluster = await SiloCluster.CreateAsync(3, SiloCluster.AdmitClients);
 
     public async ValueTask DisposeAsync()
     {

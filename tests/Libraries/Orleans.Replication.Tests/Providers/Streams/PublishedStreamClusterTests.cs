@@ -128,7 +128,9 @@ public sealed class PublishedStreamClusterTests
             .UseRaftClustering());
         await remote.StartAsync(Cancelled);
         var client = await cluster.ConnectClientAsync(client => client
-            .UseStaticClustering(new IPEndPoint(IPAddress.Loopback, cluster.GatewayPort(0))).AddRaftStreams(Provider));
+            .UseStaticClustering(new IPEndPoint(IPAddress.Loopback, cluster.GatewayPort(0)))
+            .UseGatewayToken(AccessCluster.Token)
+            .AddRaftStreams(Provider));
         var (keys, seen) = (NewKeys(16), new ConcurrentQueue<int>());
         await client.GetStreamProvider(Provider).GetStream<int>(CountingGrain.Namespace, keys[0]).SubscribeAsync((number, _) =>
         {

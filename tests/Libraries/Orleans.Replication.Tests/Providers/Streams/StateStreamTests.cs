@@ -22,7 +22,8 @@ public sealed class StateStreamTests : IAsyncLifetime
 
     private StateReference<Basket> State => new(GrainId.Create("replicatedbasket", _grain), "basket");
 
-    public async ValueTask InitializeAsync() => _cluster = await SiloCluster.CreateAsync(3, WithStreams);
+    public async ValueTask InitializeAsync() =>
+        _cluster = await SiloCluster.CreateAsync(3, (Action<ISiloBuilder>)WithStreams + SiloCluster.AdmitClients);
 
     public ValueTask DisposeAsync() => _cluster.DisposeAsync();
 
@@ -59,6 +60,7 @@ public sealed class StateStreamTests : IAsyncLifetime
     {
         var client = await _cluster.ConnectClientAsync(client => client
             .UseStaticClustering([.. Enumerable.Range(0, 3).Select(i => new System.Net.IPEndPoint(System.Net.IPAddress.Loopback, _cluster.GatewayPort(i)))])
+            .UseGatewayToken(SiloCluster.GatewayToken)
             .AddRaftStreams(Provider));
         await client.GetStreamProvider(Provider).GetStream(State).SubscribeAsync((change, _) => Followed.Add($"client/{_grain}", change));
         for (var i = 0; i < 5; i++)

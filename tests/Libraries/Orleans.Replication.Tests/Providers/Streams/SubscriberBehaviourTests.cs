@@ -287,6 +287,7 @@ public sealed class SubscriberBehaviourTests(SubscriberBehaviourTests.Silo silo)
             {
                 silo.AddRaftGrainStorage("PubSubStore")
                     .AddStreamFilter<EvenFilter>(Raft + Filtered).AddStreamFilter<EvenFilter>(Memory + Filtered);
+                SiloCluster.AdmitClients(silo);
                 Add(silo, "", _ => { });
                 Add(silo, Filtered, _ => { });
                 Add(silo, Several, agent => agent.BatchContainerBatchSize = 4);
@@ -294,6 +295,7 @@ public sealed class SubscriberBehaviourTests(SubscriberBehaviourTests.Silo silo)
             });
             Client = await _cluster.ConnectClientAsync(client => client
                 .UseStaticClustering(new IPEndPoint(IPAddress.Loopback, _cluster.GatewayPort(0)))
+                .UseGatewayToken(SiloCluster.GatewayToken)
                 .AddRaftStreams(Raft, options => options.Queues = 1)
                 .AddMemoryStreams(Memory, streams => streams.ConfigurePartitioning(1)));
         }
