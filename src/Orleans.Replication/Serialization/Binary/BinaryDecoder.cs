@@ -15,7 +15,7 @@ namespace Orleans.Replication.Serialization.Binary;
 /// <remarks>
 /// Orleans reads each value first. If it has gone back to a skipped member, its result is dropped, and the value is read
 /// again through a <see cref="ReplayStream"/>. So constructors and callbacks can run twice. All methods throw what the
-/// codecs throw, and ignore the bytes after the value.
+/// codecs throw, without values (<see cref="SerializerErrors"/>). They ignore the bytes after the value.
 /// </remarks>
 internal static class BinaryDecoder
 {
@@ -48,6 +48,70 @@ internal static class BinaryDecoder
     public static T? Decode<T>(
         SerializerSessionPool sessions, IFieldCodec<T> codec, in ReadOnlySequence<byte> bytes, List<Type?>? classes = null)
     {
+        try
+        {
+            return ReadOrReplay(sessions, codec, bytes, classes);
+        }
+        catch (Exception error) when (SerializerErrors.MayShowValue(error))
+        {
+            throw SerializerErrors.WithoutValues(error, typeof(T));
+        }
+    }
+
+    /// <summary>Decodes a value that this process has just written, so that no member is skipped.</summary>
+    /// <param name="session">An unused session.</param>
+    public static T? DecodeOwn<T>(SerializerSession session, IFieldCodec<T> codec, ReadOnlySpan<byte> bytes)
+    {
+        try
+        {
+            return Read(session, codec, bytes);
+        }
+        catch (Exception error) when (SerializerErrors.MayShowValue(error))
+        {
+            throw SerializerErrors.WithoutValues(error, typeof(T));
+        }
+    }
+
+    /// <summary>Decodes a value with any number of levels. That is slow, because each field is examined.</summary>
+    /// <exception cref="InsufficientExecutionStackException">The stack is too small for it.</exception>
+    public static T? DecodeGuarded<T>(
+        SerializerSessionPool sessions, IFieldCodec<T> codec, ReadOnlyMemory<byte> bytes, List<Type?>? classes = null)
+    {
+        using var session = sessions.GetSession();
+        classes?.ForEach(session.ReferencedTypes.RecordReferencedType);
+        using var stream = new ReplayStream(bytes, session);
+        var reader = Reader.Create(stream, session);
+        try
+        {
+            return codec.ReadValue(ref reader, reader.ReadFieldHeader());
+        }
+        catch (Exception error) when (SerializerErrors.MayShowValue(error))
+        {
+            throw SerializerErrors.WithoutValues(error, typeof(T));
+        }
+    }
+
+    /// <summary>Returns how many bytes Orleans has read when it throws; 0 if it does not throw.</summary>
+    public static long FindFailure(SerializerSessionPool sessions, Type type, ReadOnlyMemory<byte> bytes)
+    {
+        using var session = sessions.GetSession();
+        using var stream = new ReplayStream(bytes, session);
+        var reader = Reader.Create(stream, session);
+        try
+        {
+            var field = reader.ReadFieldHeader();
+            sessions.CodecProvider.GetCodec(type).ReadValue(ref reader, field);
+            return 0;
+        }
+        catch (Exception error) when (error is not OutOfMemoryException)
+        {
+            return stream.Progress;
+        }
+    }
+
+    private static T? ReadOrReplay<T>(
+        SerializerSessionPool sessions, IFieldCodec<T> codec, in ReadOnlySequence<byte> bytes, List<Type?>? classes)
+    {
         SkippedFields? skipped = null;
         T? first = default;
         Exception? failure = null;
@@ -56,7 +120,7 @@ internal static class BinaryDecoder
             using var session = sessions.GetSession();
             classes?.ForEach(session.ReferencedTypes.RecordReferencedType);
             if (bytes.IsSingleSegment && !bytes.FirstSpan.ContainsAnyInRange(FirstReferenceTag, LastReferenceTag))
-                return DecodeOwn(session, codec, bytes.FirstSpan);
+                return Read(session, codec, bytes.FirstSpan);
             skipped = new(session.ReferencedObjects);
             var reader = Reader.Create(WatchedBytes.Over(bytes, skipped), session);
             first = codec.ReadValue(ref reader, reader.ReadFieldHeader());
@@ -78,42 +142,10 @@ internal static class BinaryDecoder
         return replay != ReplayOutcome.Failed ? replayed : throw new InvalidDataException(NoReplay, failure);
     }
 
-    /// <summary>Decodes a value that this process has just written, so that no member is skipped.</summary>
-    /// <param name="session">An unused session.</param>
-    public static T? DecodeOwn<T>(SerializerSession session, IFieldCodec<T> codec, ReadOnlySpan<byte> bytes)
+    private static T? Read<T>(SerializerSession session, IFieldCodec<T> codec, ReadOnlySpan<byte> bytes)
     {
         var reader = Reader.Create(bytes, session);
         return codec.ReadValue(ref reader, reader.ReadFieldHeader());
-    }
-
-    /// <summary>Decodes a value with any number of levels. That is slow, because each field is examined.</summary>
-    /// <exception cref="InsufficientExecutionStackException">The stack is too small for it.</exception>
-    public static T? DecodeGuarded<T>(
-        SerializerSessionPool sessions, IFieldCodec<T> codec, ReadOnlyMemory<byte> bytes, List<Type?>? classes = null)
-    {
-        using var session = sessions.GetSession();
-        classes?.ForEach(session.ReferencedTypes.RecordReferencedType);
-        using var stream = new ReplayStream(bytes, session);
-        var reader = Reader.Create(stream, session);
-        return codec.ReadValue(ref reader, reader.ReadFieldHeader());
-    }
-
-    /// <summary>Returns how many bytes Orleans has read when it throws; 0 if it does not throw.</summary>
-    public static long FindFailure(SerializerSessionPool sessions, Type type, ReadOnlyMemory<byte> bytes)
-    {
-        using var session = sessions.GetSession();
-        using var stream = new ReplayStream(bytes, session);
-        var reader = Reader.Create(stream, session);
-        try
-        {
-            var field = reader.ReadFieldHeader();
-            sessions.CodecProvider.GetCodec(type).ReadValue(ref reader, field);
-            return 0;
-        }
-        catch (Exception error) when (error is not OutOfMemoryException)
-        {
-            return stream.Progress;
-        }
     }
 
     private static ReplayOutcome Replay<T>(

@@ -30,7 +30,17 @@ internal sealed class ValueCodec(
     /// <summary>True if a stored value may be with or without the <see cref="JsonDefaults"/>.</summary>
     public bool HasTwoForms => usesStreams && JsonDefaults.ApplyTo(serializer);
 
-    public ReadOnlyMemory<byte> Serialize<T>(T value) => serializer.Serialize(value).ToMemory();
+    public ReadOnlyMemory<byte> Serialize<T>(T value)
+    {
+        try
+        {
+            return serializer.Serialize(value).ToMemory();
+        }
+        catch (Exception error) when (SerializerErrors.IsOfJson(error) && SerializerErrors.MayShowValue(error))
+        {
+            throw SerializerErrors.WithoutValues(error, typeof(T));
+        }
+    }
 
     /// <summary>Serializes a value after a header, and guards the stack.</summary>
     /// <exception cref="ArgumentException">The value is nested too deeply.</exception>
@@ -70,26 +80,44 @@ internal sealed class ValueCodec(
     {
         if (binary is not null)
             return BinaryDecoder.Decode<T>(binary.SessionPool, bytes);
-        return JsonContracts.TryRead(json, bytes, out T? value) ? value : serializer.Deserialize<T>(new BinaryData(bytes));
+        try
+        {
+            return JsonContracts.TryRead(json, bytes, out T? value) ? value : serializer.Deserialize<T>(new BinaryData(bytes));
+        }
+        catch (Exception error) when (SerializerErrors.MayShowValue(error))
+        {
+            throw SerializerErrors.WithoutValues(error, typeof(T));
+        }
     }
 
     /// <summary>Decodes a value in any form that the provider may have stored.</summary>
-    public ValueTask<T?> DecodeAsync<T>(ReadOnlyMemory<byte> bytes, CancellationToken cancellationToken)
+    public async ValueTask<T?> DecodeAsync<T>(ReadOnlyMemory<byte> bytes, CancellationToken cancellationToken)
     {
         // From a stream, Orleans' binary serializer cannot follow any reference into a member that this build lacks.
         if (serializer is OrleansGrainStorageSerializer)
-            return new(Decode<T>(bytes));
-        if (HasTwoForms)
-            return JsonDefaults.ReadAsync<T>((JsonGrainStorageSerializer)serializer, bytes, cancellationToken);
-        if (JsonContracts.TryRead(json, bytes, out T? value))
-            return new(value);
+            return Decode<T>(bytes);
+        try
+        {
+            if (HasTwoForms)
+            {
+                return await JsonDefaults.ReadAsync<T>((JsonGrainStorageSerializer)serializer, bytes, cancellationToken)
+                    .ConfigureAwait(false);
+            }
+
+            if (JsonContracts.TryRead(json, bytes, out T? value))
+                return value;
+        }
+        catch (Exception error) when (SerializerErrors.MayShowValue(error))
+        {
+            throw SerializerErrors.WithoutValues(error, typeof(T));
+        }
 
         // Only a stream accepts a byte order mark, or other bytes around the object.
         var isSmallJson = serializer is JsonGrainStorageSerializer
             && bytes is { Length: < LargeBytes, Span: [(byte)'{', .., (byte)'}'] };
         return usesStreams && !isSmallJson && serializer is IGrainStorageStreamingSerializer
-            ? DecodeStreamAsync<T>(bytes, cancellationToken)
-            : new(Decode<T>(bytes));
+            ? await DecodeStreamAsync<T>(bytes, cancellationToken).ConfigureAwait(false)
+            : Decode<T>(bytes);
     }
 
     public ValueTask<WrittenValue> EncodeWithoutDefaultsAsync<T>(T value, string kind, CancellationToken cancellationToken) =>
@@ -112,6 +140,10 @@ internal sealed class ValueCodec(
             var record = stream.ToArray();
             return new(record, MayBeTooDeep(record.AsSpan(header.Length), kind) || isSuspect);
         }
+        catch (Exception error) when (SerializerErrors.IsOfJson(error) && SerializerErrors.MayShowValue(error))
+        {
+            throw SerializerErrors.WithoutValues(error, typeof(T));
+        }
         finally
         {
             PooledBufferStream.Return(stream);
@@ -123,7 +155,14 @@ internal sealed class ValueCodec(
         var streaming = (IGrainStorageStreamingSerializer)serializer;
         var array = MemoryMarshal.TryGetArray(bytes, out var segment) ? segment : bytes.ToArray();
         using var stream = new MemoryStream(array.Array!, array.Offset, array.Count, writable: false);
-        return await streaming.DeserializeAsync<T>(stream, cancellationToken).ConfigureAwait(false);
+        try
+        {
+            return await streaming.DeserializeAsync<T>(stream, cancellationToken).ConfigureAwait(false);
+        }
+        catch (Exception error) when (SerializerErrors.MayShowValue(error))
+        {
+            throw SerializerErrors.WithoutValues(error, typeof(T));
+        }
     }
 
     /// <summary>True if only the serializer can tell. Throws if the value is certainly too deep.</summary>
