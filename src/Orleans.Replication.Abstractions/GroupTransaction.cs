@@ -27,15 +27,15 @@ public sealed class GroupTransaction
     private int _operations;
 
     /// <summary>
-    /// Creates a transaction that keeps the objects that it gets: values, operations and their arguments. They are
-    /// serialized by <see cref="IReplicationGroup.TransactAsync"/>, with all changes that were made to them until then.
+    /// Creates a transaction. Each step takes the content of its values, operations and arguments when it is added, so later
+    /// changes of those objects have no effect. It uses the serializer of a silo or client that this process has started.
     /// </summary>
     public GroupTransaction()
     {
     }
 
     /// <summary>
-    /// Creates a transaction that copies each object when its step is added, so later changes have no effect.
+    /// Creates a transaction that copies the objects of each step with a given copier, also before any silo or client has started.
     /// As in a grain call, an object with <see cref="ImmutableAttribute"/> is not copied.
     /// </summary>
     /// <param name="copier">Orleans' copier, which is a service of each silo and client.</param>
@@ -72,8 +72,8 @@ public sealed class GroupTransaction
     /// <summary>Adds a step that replaces the whole state.</summary>
     public GroupTransaction Write<TState>(StateReference<TState> state, TState value)
     {
-        value = Keep(value);
-        _steps.Add(visitor => visitor.Write(state, value));
+        var kept = Keep(value);
+        _steps.Add(visitor => visitor.Write(state, kept()));
         return this;
     }
 
@@ -102,9 +102,9 @@ public sealed class GroupTransaction
         StateReference<TState> state, IReplicatedOperation<TState, TResult> operation, out TransactionStep<TResult> step)
     {
         ArgumentNullException.ThrowIfNull(operation);
-        operation = Keep(operation);
+        var kept = Keep(operation);
         step = new TransactionStep<TResult>(_operations++);
-        _steps.Add(visitor => visitor.Apply(state, operation));
+        _steps.Add(visitor => visitor.Apply(state, kept()));
         return this;
     }
 
@@ -148,8 +148,8 @@ public sealed class GroupTransaction
     /// <param name="timeToLive">The item expires after this time; null for never.</param>
     public GroupTransaction Set<TKey, TValue>(DictionaryReference<TKey, TValue> dictionary, TKey key, TValue value, TimeSpan? timeToLive = null)
     {
-        value = Keep(value);
-        _steps.Add(visitor => visitor.Collections.Set(dictionary, key, value, timeToLive));
+        var kept = Keep(value);
+        _steps.Add(visitor => visitor.Collections.Set(dictionary, key, kept(), timeToLive));
         return this;
     }
 
@@ -184,9 +184,9 @@ public sealed class GroupTransaction
         DictionaryReference<TKey, TValue> dictionary, IDictionaryOperation<TKey, TValue, TResult> operation, out TransactionStep<TResult> step)
     {
         ArgumentNullException.ThrowIfNull(operation);
-        operation = Keep(operation);
+        var kept = Keep(operation);
         step = new TransactionStep<TResult>(_operations++);
-        _steps.Add(visitor => visitor.Collections.Apply(dictionary, operation));
+        _steps.Add(visitor => visitor.Collections.Apply(dictionary, kept()));
         return this;
     }
 
@@ -204,8 +204,8 @@ public sealed class GroupTransaction
     /// </summary>
     public GroupTransaction Enqueue<T>(LogReference<T> queue, T item)
     {
-        item = Keep(item);
-        _steps.Add(visitor => visitor.Collections.Enqueue(queue, item));
+        var kept = Keep(item);
+        _steps.Add(visitor => visitor.Collections.Enqueue(queue, kept()));
         return this;
     }
 
@@ -236,7 +236,13 @@ public sealed class GroupTransaction
         return this;
     }
 
-    private T Keep<T>(T value) => _copier is null ? value : _copier.Copy(value)!;
+    private Func<T> Keep<T>(T value)
+    {
+        if (_copier is null)
+            return StepValues.Keep(value);
+        var copy = _copier.Copy(value)!;
+        return () => copy;
+    }
 }
 
 /// <summary>Identifies an operation in a <see cref="GroupTransaction"/>. Pass it to <see cref="TransactionResult.ResultOf"/> to get the operation's result.</summary>

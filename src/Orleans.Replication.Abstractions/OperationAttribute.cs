@@ -81,8 +81,8 @@ public static class OperationExtensions
     /// <param name="transaction">The transaction.</param>
     /// <param name="state">The state.</param>
     /// <param name="call">
-    /// One call of an operation, such as <c>s => s.Add(count)</c>. Its variables are read now. The objects that they refer to
-    /// are serialized by <see cref="IReplicationGroup.TransactAsync"/>, unless the transaction was created with a copier.
+    /// One call of an operation, such as <c>s => s.Add(count)</c>. Its arguments are taken now, so later changes of
+    /// their objects have no effect.
     /// </param>
     /// <exception cref="ArgumentException">
     /// The lambda is not one call of a valid operation, or an argument uses the state.

@@ -19,9 +19,17 @@ internal static class StateServices
     public static WriteGuard Strict { get; } =
         new(new(isStrict: true, NullLogger.Instance), isReplicatedGrain: true, declarations: null);
 
-    public static IServiceProvider Create(Action<ISerializerBuilder>? configure) => new ServiceCollection()
-        .AddSerializer(configure)
-        .AddSingleton<OperationRunner>()
-        .AddSingleton(typeof(StateSerializer<>))
-        .BuildServiceProvider();
+    public static IServiceProvider Create(Action<ISerializerBuilder>? configure)
+    {
+        var services = new ServiceCollection()
+            .AddSerializer(configure)
+            .AddSingleton<OperationRunner>()
+            .AddSingleton<ValueRecorder>()
+            .AddSingleton(typeof(StateSerializer<>))
+            .BuildServiceProvider();
+
+        // Transactions use it from its creation on.
+        services.GetRequiredService<ValueRecorder>();
+        return services;
+    }
 }

@@ -54,6 +54,7 @@ internal static class StatesServiceCollectionExtensions
         services.TryAddSingleton<StateIndexes>();
         services.TryAddSingleton<IStateIndexes>(provider => provider.GetRequiredService<StateIndexes>());
         services.TryAddSingleton(typeof(StateSerializer<>));
+        services.AddHostedService<ValueRecorder>();
         services.AddSingleton<IReplicationGroup>(provider => new ReplicationGroup(ReplicationGroups.Default, provider));
         services.AddKeyedSingleton<IReplicationGroup>(KeyedService.AnyKey, (provider, name) => new ReplicationGroup((string)name!, provider));
 

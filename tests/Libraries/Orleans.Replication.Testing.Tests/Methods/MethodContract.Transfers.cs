@@ -56,14 +56,14 @@ public abstract partial class MethodContract
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
-    public async Task Only_a_transaction_with_a_copier_ignores_later_changes_of_its_objects(bool copies)
+    public async Task A_transaction_ignores_later_changes_of_its_objects(bool hasCopier)
     {
         var (written, ofMethod, ofClass) = (Create<Gate>(), Create<Gate>(), Create<Gate>());
         var gates = new DictionaryReference<int, Gate>(Items.Grain, "gates");
         var queue = new LogReference<Gate>(Items.Grain, "queue");
         var (value, operation) = (new Gate { Calls = 1 }, new PassGate(true));
         IReadOnlyList<Gate> list = [value];
-        var transaction = (copies ? new GroupTransaction(Copier) : new())
+        var transaction = (hasCopier ? new GroupTransaction(Copier) : new())
             .Write(written.Reference, value).Set(gates, 1, value).Enqueue(queue, value)
             .Apply(ofMethod.Reference, s => s.Follow(value, list, Priority.High))
             .Apply(ofClass.Reference, operation, out var onState).Apply(Items, operation, out var onItems);
@@ -71,11 +71,25 @@ public abstract partial class MethodContract
         (value.Calls, operation.IsOpen) = (2, false);
         var result = await group.TransactAsync(transaction);
 
-        var expected = copies ? 1 : 2;
-        Assert.Equal((copies, copies), (result.ResultOf(onState), result.ResultOf(onItems)));
-        Assert.Equal((expected, 2 * expected), ((await written.ReadAsync()).Calls, (await ofMethod.ReadAsync()).Calls));
-        Assert.Equal(expected, (await group.GetDictionary(gates).TryGetValueAsync(1))?.Value.Calls);
-        Assert.Equal(expected, (await group.GetQueue(queue).TryPeekAsync())?.Value.Calls);
+        Assert.Equal((true, true), (result.ResultOf(onState), result.ResultOf(onItems)));
+        Assert.Equal((1, 2), ((await written.ReadAsync()).Calls, (await ofMethod.ReadAsync()).Calls));
+        Assert.Equal(1, (await group.GetDictionary(gates).TryGetValueAsync(1))?.Value.Calls);
+        Assert.Equal(1, (await group.GetQueue(queue).TryPeekAsync())?.Value.Calls);
+    }
+
+    [Fact]
+    public async Task A_transaction_keeps_each_content_of_a_reused_buffer()
+    {
+        var blobs = new DictionaryReference<int, byte[]>(Items.Grain, "blobs");
+        var transaction = new GroupTransaction();
+        var buffer = new byte[1];
+        for (buffer[0] = 1; buffer[0] <= 3; buffer[0]++)
+            transaction.Set(blobs, buffer[0], buffer);
+
+        await group.TransactAsync(transaction);
+
+        for (byte number = 1; number <= 3; number++)
+            Assert.Equal(number, (await group.GetDictionary(blobs).TryGetValueAsync(number))?.Value.Single());
     }
 
     [Fact]
