@@ -15,37 +15,41 @@ internal sealed class RepeatOrder
     private readonly Dictionary<byte[], SortedSet<Turn>> _waiting = new(ByteKeyComparer.Instance);
     private long _entered;
 
-    /// <summary>Queues the change of one state.</summary>
+    /// <summary>Queues a change for each of its states. All queues have the same order, so transactions cannot block each other.</summary>
     public Turn Enter(ChangeTicket announcement)
     {
         lock (_lock)
         {
-            var turn = new Turn(this, announcement.Keys[0], (announcement.Id, ++_entered));
-            if (!_waiting.TryGetValue(turn.Key, out var queue))
-                _waiting[turn.Key] = queue = new(Turn.ByPosition);
-            queue.Add(turn);
+            var turn = new Turn(this, announcement.Keys, (announcement.Id, ++_entered));
+            foreach (var key in announcement.Keys)
+            {
+                if (!_waiting.TryGetValue(key, out var queue))
+                    _waiting[key] = queue = new(Turn.ByPosition);
+                queue.Add(turn);
+            }
+
             return turn;
         }
     }
 
     /// <summary>A place in the queue. Dispose it once the change is sent, without waiting for the answer.</summary>
-    internal sealed class Turn(RepeatOrder order, byte[] key, (long Id, long Number) position) : IDisposable
+    internal sealed class Turn(RepeatOrder order, IReadOnlyList<byte[]> keys, (long Id, long Number) position) : IDisposable
     {
         private TaskCompletionSource? _isFirst;
 
         public static Comparer<Turn> ByPosition { get; } =
             Comparer<Turn>.Create((one, other) => one.Position.CompareTo(other.Position));
 
-        public byte[] Key => key;
-
         private (long Id, long Number) Position => position;
+
+        private bool IsFirst => keys.All(key => order._waiting[key].Min == this);
 
         /// <summary>Waits until all earlier changes are sent.</summary>
         public Task WaitAsync(CancellationToken cancellationToken)
         {
             lock (order._lock)
             {
-                return order._waiting[key].Min == this
+                return IsFirst
                     ? Task.CompletedTask
                     : (_isFirst = new(TaskCreationOptions.RunContinuationsAsynchronously)).Task.WaitAsync(cancellationToken);
             }
@@ -55,12 +59,19 @@ internal sealed class RepeatOrder
         {
             lock (order._lock)
             {
-                var queue = order._waiting[key];
-                queue.Remove(this);
-                if (queue.Min is { } next)
+                List<Turn> followers = [];
+                foreach (var key in keys)
+                {
+                    var queue = order._waiting[key];
+                    queue.Remove(this);
+                    if (queue.Min is { } next)
+                        followers.Add(next);
+                    else
+                        order._waiting.Remove(key);
+                }
+
+                foreach (var next in followers.Distinct().Where(next => next.IsFirst))
                     next._isFirst?.TrySetResult();
-                else
-                    order._waiting.Remove(key);
             }
         }
     }

@@ -29,8 +29,16 @@ internal sealed record ReadLease(TimeSpan Length, long KeptAt)
     /// <summary>The time that a writer gets for its two commits, at its first attempt.</summary>
     private static readonly TimeSpan FirstPatience = TimeSpan.FromSeconds(2);
 
-    /// <summary>The ids of the announcements whose changes are still to come, the oldest first.</summary>
+    /// <summary>
+    /// The ids of the announcements whose changes are still to come, the oldest first. An id is listed twice if its command is
+    /// idle: it would not change the present state, and waits only to keep its place behind the others.
+    /// </summary>
     public ImmutableArray<long> Open { get; private init; } = [];
+
+    /// <summary>
+    /// True if a waiting command may change the state. Idle ones do not count, or a steady flow of them would never end.
+    /// </summary>
+    public bool ExpectsChange => Open.Length != 2 * Open.Distinct().Count();
 
     /// <summary>How long a read may be reused, from its start, on the reader's clock.</summary>
     public TimeSpan ReusableFor => Open.IsEmpty ? Length / (1 + MaxClockDrift) : TimeSpan.Zero;
@@ -85,9 +93,10 @@ internal sealed record ReadLease(TimeSpan Length, long KeptAt)
     public bool Admits(ChangeTicket? waited) =>
         waited is not null && !Open.IsEmpty && AnnouncedSince <= waited.Id && Length <= waited.Wait;
 
-    public ReadLease Announce(ChangeTicket announcement) => this with
+    /// <param name="isIdle">See <see cref="Open"/>.</param>
+    public ReadLease Announce(ChangeTicket announcement, bool isIdle = false) => this with
     {
-        Open = (Open.Length < MaxOpen ? Open : Open.RemoveAt(0)).Add(announcement.Id),
+        Open = [.. WithRoom(), .. Enumerable.Repeat(announcement.Id, isIdle ? 2 : 1)],
         AnnouncedSince = Open.IsEmpty ? announcement.Id : AnnouncedSince,
         Retries = Math.Max(Retries, announcement.Retries),
     };
@@ -98,6 +107,19 @@ internal sealed record ReadLease(TimeSpan Length, long KeptAt)
     public ReadLease Withdraw(long first, long last) => Open.RemoveAll(id => id >= first && id <= last) is [_, ..] left
         ? this with { Open = left }
         : new(Length, KeptAt);
+
+    /// <summary>Call it when the state has changed. The idle commands have not seen that, so they may now change it too.</summary>
+    public ReadLease AfterChange() => this with { Open = [.. Open.Distinct()] };
+
+    /// <summary>Forgets an idle announcement first, because it cannot stand for one that <see cref="ExpectsChange"/>.</summary>
+    private ImmutableArray<long> WithRoom()
+    {
+        if (Open.Length < MaxOpen)
+            return Open;
+        var idle = Open.Where((id, place) => place > 0 && id == Open[place - 1]);
+        var forgotten = idle.FirstOrDefault(Open[0]);
+        return Open.RemoveAll(id => id == forgotten);
+    }
 }
 
 /// <summary>

@@ -4,13 +4,15 @@ using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Raft.StateMachine;
+using Orleans.Replication.Tables;
 
 namespace Orleans.Replication.Groups.ReadLeases;
 
 /// <summary>
 /// The <see cref="ReadLease"/> of each state that is read often (SAFETY 28). It sees each change of a state, whoever
 /// makes it. A change that comes too early is dropped, and becomes its own announcement. So a writer needs to know
-/// nothing about leases in advance, and needs two commits.
+/// nothing about leases in advance, and needs two commits. While a change waits, a command that changes nothing waits too:
+/// without a lease, it would have run after that change.
 /// </summary>
 internal sealed class ReadLeaseTable()
     : ProviderTable<ReadLeaseTable.Request>(TableName), ICompanionTable, IRestrictedTable, ISpaceUser
@@ -57,24 +59,25 @@ internal sealed class ReadLeaseTable()
             || LeasedClasses.In(command.Cache, command, static it => it.Open()) is not { IsEmpty: false } classes)
             return;
         var waited = ChangeTicket.Decode(command.Ticket);
-        List<byte[]>? early = null;
-        foreach (var state in command.ChangedKeys)
-        {
-            if (classes.Contains(state.Span) && ReadLease.KeyOf(state.Span) is var key
-                && ReadLease.Find(command.Open(), key)?.Admits(waited) == false)
-            {
-                (early ??= []).Add(key);
-            }
-        }
-
-        if (early is not null)
+        var changed = LeasesOf(command.ChangedKeys, classes, command);
+        var named = command.IsLoad ? [] : LeasesOf(NamedBy(command), classes, command);
+        List<byte[]> early =
+        [
+            .. changed.Concat(named.Where(one => one.Lease.ExpectsChange)).Where(one => !one.Lease.Admits(waited))
+                .Select(one => one.Key).Distinct(ByteKeyComparer.Instance),
+        ];
+        if (early.Count > 0)
         {
             var keys = Widen(early, waited, command, classes);
             var announcement = Plan(command.Index, keys, waited, command.Open());
             command.Postpone(announcement.Encode());
             foreach (var key in keys.Where(key => ReadLease.Find(command.Open(), key) is null))
                 command.Open().Put(key, new ReadLease(TimeSpan.Zero, command.Index).Encode());
-            Change(announcement.Keys, command.Open(), lease => lease.Announce(announcement));
+            Change(announcement.Keys, command.Open(), lease => lease.Announce(announcement, isIdle: changed.Count == 0));
+        }
+        else if (changed.Count > 0)
+        {
+            Change(changed.ConvertAll(one => one.Key), command.Open(), lease => lease.AfterChange());
         }
 
         if (waited is not null)
@@ -120,6 +123,36 @@ internal sealed class ReadLeaseTable()
         }
 
         return CommandOutcome.Ok();
+    }
+
+    /// <summary>Returns the stored leases of some states.</summary>
+    private static List<(byte[] Key, ReadLease Lease)> LeasesOf(
+        IEnumerable<ReadOnlyMemory<byte>> states, LeasedClasses classes, IAccompaniedCommand command)
+    {
+        List<(byte[], ReadLease)> found = [];
+        foreach (var state in states)
+        {
+            if (classes.Contains(state.Span) && ReadLease.KeyOf(state.Span) is var key && ReadLease.Find(command.Open(), key) is { } lease)
+                found.Add((key, lease));
+        }
+
+        return found;
+    }
+
+    /// <summary>Returns the states that a command uses, also if it has not changed them.</summary>
+    private static List<ReadOnlyMemory<byte>> NamedBy(IAccompaniedCommand command)
+    {
+        var (table, own, payload) = command.Request;
+        try
+        {
+            var keys = own.IsEmpty && table is IKeysInPayload several ? several.KeysOf(payload) : [own];
+            return [.. keys.Where(key => StateKey.IsKey(FieldReader.Key(key.Span)))];
+        }
+        catch (UnreadableStateException)
+        {
+            // Its table has rejected the command.
+            return [];
+        }
     }
 
     private static CommandOutcome AnnounceOrDelete(

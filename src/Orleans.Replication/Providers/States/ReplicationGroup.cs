@@ -240,14 +240,15 @@ internal sealed class TransactionEncoder(string group, IServiceProvider services
         IGroupClient client, byte[] origin, CancellationToken cancellationToken)
     {
         var time = SiloTime.Of(services);
+        var order = services.GetService<LeasedStates>()?.Order;
         var answer = TransactionAnswer.Parse(
-            (await client.ProposeChangeAsync(Encode(origin), time, cancellationToken).ConfigureAwait(false)).Payload);
+            (await client.ProposeChangeAsync(Encode(origin), time, cancellationToken, order).ConfigureAwait(false)).Payload);
         if (answer.Rejected is not { } rejected || !Rejection.AsksForLayout(rejected.Rejection))
             return Decode(answer);
         foreach (var (layout, step) in _layouts)
             _steps[step] = _steps[step] with { Body = (byte[])[.. _steps[step].Body.Span, .. layout] };
         return Decode(TransactionAnswer.Parse(
-            (await client.ProposeChangeAsync(Encode(origin), time, cancellationToken).ConfigureAwait(false)).Payload));
+            (await client.ProposeChangeAsync(Encode(origin), time, cancellationToken, order).ConfigureAwait(false)).Payload));
     }
 
     private TransactionResult Decode(TransactionAnswer answer)

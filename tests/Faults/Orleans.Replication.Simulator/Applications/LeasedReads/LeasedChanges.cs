@@ -1,4 +1,5 @@
 using Microsoft.Extensions.DependencyInjection;
+using Orleans.Replication.Model;
 
 namespace Orleans.Replication.Simulator.Applications;
 
@@ -70,6 +71,62 @@ internal static class LeasedChanges
     }
 
     [Scenario]
+    public static async Task A_step_that_would_change_nothing_yet_stays_behind_the_changes_that_wait(Simulation sim)
+    {
+        var it = await RuledCluster.StartAsync(sim, settings => settings with { ReadLease = PermitGrain.Short });
+        Func<IServiceProvider, Task> grant = services => SetAsync(services, 1), revoke = services => SetAsync(services, 0);
+        await LeaseAsync(it, 0);
+        await it.Silos[0].CallAsync(services => SetAsync(services, 9));
+        await it.Silos[0].CallAsync(services => SetAsync(services, 0));
+
+        await RequireAsync(0, Ms(0), grant, revoke);
+        await RequireAsync(0, Ms(0), [grant, .. Enumerable.Repeat(revoke, 700)]);
+
+        // Some of these steps begin when only a step that has changed nothing still waits.
+        await RequireAsync(1, Ms(300), grant, revoke, grant);
+        await RequireAsync(1, Ms(0), revoke, services => services.GetRequiredService<IReplicationGroup>()
+            .TransactAsync(new GroupTransaction().Apply(StateIn(services, 0).Reference, new SetPermit(1))).AsTask());
+        await RequireAsync(
+            5, Ms(0), services => StateIn(services, 0).ClearAsync().AsTask(),
+            services => StateIn(services, 0).WriteAsync(new(5), expectedVersion: 0).AsTask());
+
+        async Task RequireAsync(int expected, TimeSpan pause, params Func<IServiceProvider, Task>[] steps)
+        {
+            await sim.Delay(Seconds(1));
+            await LeaseAsync(it, 0);
+            var began = sim.Now;
+            var found = await sim.Pick(it.Silos).CallAsync(async services =>
+            {
+                List<Task> running = [];
+                foreach (var step in steps)
+                {
+                    running.Add(step(services));
+                    await (pause > TimeSpan.Zero ? Task.Delay(pause, SiloTime.Of(services)) : Task.CompletedTask);
+                }
+
+                await Task.WhenAll(running);
+                return await StateIn(services, 0).ReadAsync();
+            });
+            sim.Require(sim.Now - began > 0.9 * PermitGrain.Short, "The state has no lease.");
+            sim.Require(found.Number == expected, $"After {steps.Length} steps, the number is {found.Number}, not {expected}.");
+        }
+    }
+
+    [Scenario]
+    public static async Task Steps_that_change_nothing_do_not_keep_each_other_waiting(Simulation sim)
+    {
+        var it = await RuledCluster.StartAsync(sim, settings => settings with { ReadLease = PermitGrain.Short });
+        await LeaseAsync(it, 0);
+        List<Task> steps = [];
+        for (var began = sim.Now; sim.Now - began < 5 * PermitGrain.Short; await sim.Delay(Ms(50)))
+            steps.Add(sim.Pick(it.Silos).CallAsync(services => SetAsync(services, 1)));
+        await sim.Delay(Ms(50));
+
+        sim.Require(steps.TrueForAll(step => step.IsCompletedSuccessfully), "Steps still wait, long after the only change.");
+        sim.Require(await LeasedWorld.FindLeasesAsync(it.World.Deployment) is [{ Open: [] }], "An announcement is left.");
+    }
+
+    [Scenario]
     public static async Task Many_pages_of_unused_leases_wait_together(Simulation sim)
     {
         const int Leases = 12 * 512;
@@ -90,6 +147,9 @@ internal static class LeasedChanges
     private static IReplicatedState<Permit> StateIn(IServiceProvider services, int key) =>
         services.GetRequiredService<IReplicationGroup>()
         .GetState(new StateReference<Permit>(GrainId.Create(PermitGrain.Type, $"{key}"), PermitGrain.State));
+
+    private static Task<long> SetAsync(IServiceProvider services, int number) =>
+        StateIn(services, 0).ApplyAsync(new SetPermit(number)).AsTask();
 
     /// <summary>The second read of a state stores its lease.</summary>
     private static async Task LeaseAsync(RuledCluster it, int key)
