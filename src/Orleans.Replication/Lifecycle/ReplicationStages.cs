@@ -60,6 +60,9 @@ internal static class ReplicationStages
     /// <summary>Start: the checks have passed.</summary>
     public const int ChecksEnd = CatchUp + 10;
 
+    /// <summary>Start: refuses a provider that hides stored data. Other providers have started, and no grain runs yet.</summary>
+    public const int HiddenProviderCheck = BeforeValidation - 1;
+
     /// <summary>Start: comes directly before Orleans validates the connections to all active silos.</summary>
     public const int BeforeValidation = Active - 101;
 

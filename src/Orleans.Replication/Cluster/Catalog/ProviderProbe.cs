@@ -36,6 +36,9 @@ internal sealed class ProviderProbe(Func<IReadOnlyList<ProviderProbe.Resolved>> 
     private volatile bool _hasStoredArrived;
     private bool _passesStored;
 
+    /// <summary>The type of the grain whose real entry is being probed. That happens only before any grain runs.</summary>
+    private volatile string? _probedType;
+
     /// <summary>True if grains get an object of another class. It may be a wrapper.</summary>
     public bool HasOther => All.Any(provider => !provider.IsOwn);
 
@@ -44,7 +47,7 @@ internal sealed class ProviderProbe(Func<IReadOnlyList<ProviderProbe.Resolved>> 
     /// </summary>
     public bool IsUsedThroughOther => _isUsed && !All.Any(provider => provider.IsOwn);
 
-    /// <summary>The class that grains get, if it is one of Orleans' storage providers or reminder tables. Those wrap no other one.</summary>
+    /// <summary>The class that grains get, if it is one of Orleans' own providers. Those wrap no other one.</summary>
     public Type? OrleansProvider => All is [var first, ..] && All.All(provider => provider.IsOfOrleans) ? first.Class : null;
 
     public StateArrivals States { get; } = new();
@@ -110,7 +113,8 @@ internal sealed class ProviderProbe(Func<IReadOnlyList<ProviderProbe.Resolved>> 
     {
         if (grain.Type == Grain.Type)
             return _hasArrived = true;
-        var isOfStored = name?.Contains(EntryName, StringComparison.Ordinal) == true;
+        var isOfStored = name?.Contains(EntryName, StringComparison.Ordinal) == true
+            || (_probedType is { } probed && probed == grain.Type.ToString());
         if (isOfStored)
             _hasStoredArrived = true;
         if (isOfStored || States.NoteRead(grain, name))
@@ -157,6 +161,45 @@ internal sealed class ProviderProbe(Func<IReadOnlyList<ProviderProbe.Resolved>> 
 
         _passesStored = doubt is null;
         return doubt;
+    }
+
+    /// <summary>
+    /// Returns a class that certainly hides data; null in any doubt. Call it before any grain runs. It caches nothing, because
+    /// a wrapper may not work at that time.
+    /// </summary>
+    /// <param name="findStored">Returns an entry of the Raft provider, if it has one. It is not called for a plain wrapper.</param>
+    public async Task<Type?> FindHidingAtStartAsync(Func<Task<ListedState?>> findStored, CancellationToken cancellationToken)
+    {
+        foreach (var other in All.Where(provider => !provider.IsOwn))
+        {
+            if (!other.IsOfOrleans && (other.Read is null || await ArrivesAsync(other, Grain, "probe").ConfigureAwait(false) == true))
+                continue;
+            if (await findStored().ConfigureAwait(false) is not { } stored)
+                return null;
+            if (other.IsOfOrleans)
+                return other.Class;
+            if (await ArrivesAsync(other, stored.Grain, EntryName).ConfigureAwait(false) != false)
+                continue;
+
+            // A wrapper may choose the provider by the name of the state.
+            _probedType = stored.Grain.Type.ToString();
+            var arrives = await ArrivesAsync(other, stored.Grain, stored.Name).ConfigureAwait(false);
+            _probedType = null;
+            if (arrives != true)
+                return other.Class;
+            _passesStored = true;
+        }
+
+        return null;
+
+        // Null if the read has failed before it could arrive.
+        async Task<bool?> ArrivesAsync(Resolved other, GrainId grain, string name)
+        {
+            _hasArrived = false;
+            _hasStoredArrived = false;
+            var error = await TryReadAsync(other, grain, name).WaitAsync(cancellationToken).ConfigureAwait(false);
+            return _hasArrived || _hasStoredArrived ? true : error is null ? false : null;
+        }
     }
 
     /// <summary>Reads a state of a grain that does not exist through what grains get, once in each interval.</summary>
@@ -213,9 +256,11 @@ internal sealed class ProviderProbe(Func<IReadOnlyList<ProviderProbe.Resolved>> 
     internal sealed record Resolved(Type Class, bool IsOwn, Func<GrainId, string, Task>? Read)
     {
         private static readonly string[] Stores = ["Memory", "Redis", "AdoNet", "AzureStorage", "Cosmos", "DynamoDB"];
+        private static readonly string[] Kinds = ["Persistence", "Reminders", "Transactions"];
 
         // The reminder table in memory is in the assembly Orleans.Reminders itself.
-        public bool IsOfOrleans { get; } = Class.Assembly.GetName().Name is var assembly && (assembly == "Orleans.Reminders"
-            || Stores.Any(store => assembly == $"Orleans.Persistence.{store}" || assembly == $"Orleans.Reminders.{store}"));
+        public bool IsOfOrleans { get; } = Class.Assembly.GetName().Name is var assembly
+            && (assembly is "Orleans.Reminders" or "Orleans.EventSourcing"
+                || Stores.Any(store => Kinds.Any(kind => assembly == $"Orleans.{kind}.{store}")));
     }
 }

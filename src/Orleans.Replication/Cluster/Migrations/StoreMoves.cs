@@ -74,6 +74,12 @@ internal sealed class StoreMoves(IServiceProvider services, DataRoutes routes) :
 
     public void Dispose() => _meter?.Dispose();
 
+    /// <summary>True if this silo has the setting of a move for a provider.</summary>
+    public bool HasSetting(string provider) => Own.Any(move => move.Mark.Provider == provider);
+
+    /// <summary>True while a move in has not copied all data of a provider.</summary>
+    public bool IsCopying(string provider) => Marks.Any(mark => mark.Provider == provider && mark is { IsMoveIn: true, IsCopied: false });
+
     public async Task<IReadOnlyList<StoreMoveStatus>> GetStatusAsync(CancellationToken cancellationToken = default)
     {
         List<(MoveMark Mark, Func<bool, StoreMoveStatus> Describe)> all = [];

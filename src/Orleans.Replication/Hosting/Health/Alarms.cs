@@ -269,13 +269,12 @@ internal static class Alarms
         },
         new("settings", Warns, "Settings need attention", "repair/alarms.md#settings-and-clocks")
         {
-            When = "the process has settings that a new cluster refuses, a secret is a placeholder, options have differed "
-                + "between silos for 15 minutes, or another provider hides the data of a Raft provider",
+            When = "the process has settings that a new cluster refuses, a secret is a placeholder, or options have differed "
+                + "between silos for 15 minutes",
             Remedy = "Correct the named settings, and restart the silos one at a time.",
             Check = Of(services => Loops.Join(
             [
                 .. services.GetService<SettingDoubts>()?.All ?? [], services.GetService<SameSettings>()?.Problem,
-                services.GetService<HiddenProviders>()?.Problem,
             ])),
         },
         new("leader", Fails, "A group has no leader", "repair/alarms.md#a-group-commits-nothing")

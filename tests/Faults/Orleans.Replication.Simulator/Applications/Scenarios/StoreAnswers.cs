@@ -15,67 +15,53 @@ internal static class StoreAnswers
     private const string Need = "needs the old store";
 
     [Scenario]
-    public static async Task A_provider_that_hides_data_raises_an_alarm_and_a_wrapper_does_not(Simulation sim)
+    public static async Task A_provider_that_hides_data_stops_the_start_and_a_wrapper_does_not(Simulation sim)
     {
         var world = await StartAsync(sim, Settings.Default(sim) with { Silos = 1 });
-        var (settings, other) = (world.Settings, world.Settings.NextStore);
+        var other = world.Settings.NextStore;
         Row[] rows = [await CreateAsync(world, "stored", "x"), await CreateAsync(world, "reminded", "x"),
             await CreateAsync(world, "ledger", "x")];
 
-        // The provider for subscriptions has no data.
-        await world.Deployment.RestartAsync(settings with
-        {
-            More = silo =>
-            {
-                other.AddStorage(silo, "Default");
-                other.AddStorage(silo, "PubSubStore");
-                other.AddReminders(silo.AddLogStorageBasedLogConsistencyProviderAsDefault());
-            },
-        });
-        await sim.Delay(Seconds(10));
-        var hidden = await world.Terminal.RunAsync("status");
-        await world.Deployment.RestartAsync(settings with { More = Wrapper.AddTo });
-        await sim.Delay(Seconds(10));
-        var wrapped = await world.Terminal.RequireAsync("status");
+        await RequireStartAsync(world, silo => other.AddStorage(silo, "Default"), hides: "storage/Default");
+        await RequireStartAsync(world, silo => silo.AddMemoryGrainStorageAsDefault(), hides: "storage/Default");
+        await RequireStartAsync(world, silo => other.AddReminders(silo), hides: "reminders");
+        await RequireStartAsync(world, silo => silo.UseInMemoryReminderService(), hides: "reminders");
+        await RequireStartAsync(world, silo => silo.AddLogStorageBasedLogConsistencyProviderAsDefault(), hides: "journals/Default");
 
-        foreach (var provider in (string[])["storage/Default", "reminders", "journals/Default"])
-            sim.Require(hidden.Says($"'{provider}' has data"), $"{provider} is not named: {hidden}");
-        sim.Require(!hidden.Says("PubSubStore") && !wrapped.Says("has data"), $"{hidden} {wrapped}");
+        // The provider for subscriptions has no data.
+        await RequireStartAsync(world, silo => other.AddStorage(silo, "PubSubStore"), hides: null);
+        await RequireStartAsync(world, Wrapper.AddTo, hides: null);
         foreach (var row in rows)
             await row.CheckAsync();
     }
 
     [Scenario]
-    public static async Task A_wrapper_that_knows_only_real_grains_raises_an_alarm_only_if_it_hides_them(Simulation sim)
+    public static async Task A_wrapper_that_knows_only_real_grains_stops_the_start_only_if_it_hides_them(Simulation sim)
     {
         var world = await StartAsync(sim, Settings.Default(sim) with { Silos = 1 });
         var row = await CreateAsync(world, "stored", "x");
 
-        await RequireAsync(hasAlarm: true, (grain, _, other) => IsReal(grain) ? other : throw new KeyNotFoundException());
-        await RequireAsync(hasAlarm: false, (grain, own, _) => IsReal(grain) ? own : throw new KeyNotFoundException());
-        await RequireAsync(hasAlarm: false, (_, own, _) => RequestContext.Keys.Any() ? own : throw new KeyNotFoundException());
-        await RequireAsync(hasAlarm: false, (grain, own, other) => IsReal(grain) ? own : other);
+        await RequireAsync(hides: true, (grain, _, _, other) => IsReal(grain) ? other : throw new KeyNotFoundException());
+        await RequireAsync(hides: false, (grain, _, own, _) => IsReal(grain) ? own : throw new KeyNotFoundException());
+        await RequireAsync(hides: false, (_, _, own, _) => RequestContext.Keys.Any() ? own : throw new KeyNotFoundException());
+        await RequireAsync(hides: false, (_, name, own, other) => name == "stored" ? own : other);
+        await RequireAsync(hides: false, (grain, _, own, other) => IsReal(grain) ? own : other);
         await row.CheckAsync();
 
         static bool IsReal(GrainId grain) => $"{grain.Type}" == "stored";
 
-        async Task RequireAsync(bool hasAlarm, Func<GrainId, IGrainStorage, IGrainStorage, IGrainStorage> choose)
-        {
-            await world.Deployment.RestartAsync(world.Settings with
+        Task RequireAsync(bool hides, Func<GrainId, string, IGrainStorage, IGrainStorage, IGrainStorage> choose) => RequireStartAsync(
+            world,
+            silo =>
             {
-                More = silo =>
-                {
-                    world.Settings.NextStore.AddStorage(silo, "other");
-                    silo.Services.AddSingleton<IGrainStorage>(all => new Wrapper(grain => choose(
-                        grain,
-                        all.GetRequiredKeyedService<IGrainStorage>("Default"),
-                        all.GetRequiredKeyedService<IGrainStorage>("other"))));
-                },
-            });
-            await sim.Delay(Seconds(10));
-            var status = await world.Terminal.RunAsync("status");
-            sim.Require(status.Says("'storage/Default' has data") == hasAlarm, $"The alarm should be {hasAlarm}: {status}");
-        }
+                world.Settings.NextStore.AddStorage(silo, "other");
+                silo.Services.AddSingleton<IGrainStorage>(all => new Wrapper((grain, name) => choose(
+                    grain,
+                    name,
+                    all.GetRequiredKeyedService<IGrainStorage>("Default"),
+                    all.GetRequiredKeyedService<IGrainStorage>("other"))));
+            },
+            hides ? "storage/Default" : null);
     }
 
     [Scenario]
@@ -286,6 +272,21 @@ internal static class StoreAnswers
         return world;
     }
 
+    /// <summary>Restarts the only silo with further registrations.</summary>
+    /// <param name="hides">The provider for which the start must be refused; null if it must succeed.</param>
+    private static async Task RequireStartAsync(ApplicationWorld world, Action<ISiloBuilder> more, string? hides)
+    {
+        var silo = world.Deployment.Silos[0];
+        await silo.StopAsync();
+        silo.MayFailToStart = true;
+        world.Deployment.Settings = world.Settings with { More = more };
+        await silo.StartAsync();
+        await world.Sim.Delay(Ms(10));
+        var outcome = silo.IsServing ? "It serves." : silo.LastExit!;
+        world.Sim.Require(
+            outcome.Contains(hides is null ? "It serves." : $"'{hides}' has data", StringComparison.Ordinal), $"{hides}: {outcome}");
+    }
+
     private static async Task<Row> CreateAsync(ApplicationWorld world, string kind, string key)
     {
         var row = new Row(world.Deployment, world.Findings, Kind.Named(kind), key);
@@ -305,7 +306,7 @@ internal static class StoreAnswers
     }
 
     /// <summary>Passes all calls on, as a wrapper for metrics would.</summary>
-    private sealed class Wrapper(Func<GrainId, IGrainStorage> innerOf) : IGrainStorage
+    private sealed class Wrapper(Func<GrainId, string, IGrainStorage> innerOf) : IGrainStorage
     {
         public static void AddTo(ISiloBuilder silo)
         {
@@ -313,16 +314,16 @@ internal static class StoreAnswers
                 service => service.ServiceType == typeof(IGrainStorage) && "Default".Equals(service.ServiceKey))
                 .KeyedImplementationFactory!;
             silo.Services.AddKeyedSingleton<IGrainStorage>(
-                "Default", (services, key) => new Wrapper(_ => (IGrainStorage)create(services, key)));
+                "Default", (services, key) => new Wrapper((_, _) => (IGrainStorage)create(services, key)));
         }
 
         public Task ReadStateAsync<T>(string stateName, GrainId grainId, IGrainState<T> grainState) =>
-            innerOf(grainId).ReadStateAsync(stateName, grainId, grainState);
+            innerOf(grainId, stateName).ReadStateAsync(stateName, grainId, grainState);
 
         public Task WriteStateAsync<T>(string stateName, GrainId grainId, IGrainState<T> grainState) =>
-            innerOf(grainId).WriteStateAsync(stateName, grainId, grainState);
+            innerOf(grainId, stateName).WriteStateAsync(stateName, grainId, grainState);
 
         public Task ClearStateAsync<T>(string stateName, GrainId grainId, IGrainState<T> grainState) =>
-            innerOf(grainId).ClearStateAsync(stateName, grainId, grainState);
+            innerOf(grainId, stateName).ClearStateAsync(stateName, grainId, grainState);
     }
 }
