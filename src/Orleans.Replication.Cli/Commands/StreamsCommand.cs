@@ -7,8 +7,11 @@ namespace Orleans.Replication.Cli;
 /// <summary><c>streams</c>: shows the delivery of events.</summary>
 internal sealed class StreamsCommand : RemoteCommand
 {
-    public StreamsCommand() : base("streams", "Shows for each stream provider the oldest undelivered event, skipped events, and alarms.") =>
+    public StreamsCommand() : base("streams", "Shows for each stream provider the oldest undelivered event, skipped events, and alarms.")
+    {
         Subcommands.Add(new StreamsReleaseCommand());
+        Subcommands.Add(new StreamsSkipCommand());
+    }
 
     protected override async Task<int> AskAsync(AdminClient client, ParseResult arguments, Report report, CancellationToken cancellationToken)
     {
@@ -62,5 +65,55 @@ internal sealed class StreamsReleaseCommand : RemoteCommand
             new { request.Provider, Released = request.GrainClass },
             people => people.Line($"Stream provider '{request.Provider}' no longer waits for the grain class '{request.GrainClass}'."));
         return ExitCodes.Done;
+    }
+}
+
+/// <summary><c>streams skip</c>: lets a failing subscriber pass an event.</summary>
+internal sealed class StreamsSkipCommand : RemoteCommand
+{
+    private const string Text = """
+        Skips the event for which a subscriber keeps failing, with the rest of its batch.
+
+        The event is tried once more. If that fails, the subscriber gets a call of OnErrorAsync, and then its later events.
+        Other subscribers miss nothing.
+        """;
+
+    private readonly Argument<string> _provider = new("PROVIDER") { Description = "The name of the stream provider." };
+    private readonly Argument<string> _subscriber = new("SUBSCRIBER") { Description = "Its grain id, as the alarm names it." };
+    private readonly Option<string> _stream = new("--stream") { Description = "Only in this stream, if it fails in several." };
+    private readonly Option<bool> _all = new("--all") { Description = "Also each later event that is stored already, if it fails too." };
+
+    public StreamsSkipCommand() : base("skip", Text)
+    {
+        Arguments.Add(_provider);
+        Arguments.Add(_subscriber);
+        Options.Add(_stream);
+        Options.Add(_all);
+    }
+
+    protected override async Task<int> AskAsync(
+        AdminClient client, ParseResult arguments, Report report, CancellationToken cancellationToken)
+    {
+        var request = new SkipEventsRequest
+        {
+            Provider = arguments.GetRequiredValue(_provider),
+            Subscriber = arguments.GetRequiredValue(_subscriber),
+            Stream = arguments.GetValue(_stream) ?? "",
+            All = arguments.GetValue(_all),
+        };
+        var reply = (await client.AskAsync(new AdminRequest { SkipEvents = request }, cancellationToken).ConfigureAwait(false)).SkipEvents;
+        var events = reply.Events.Select(one => new { one.Stream, one.SequenceNumber });
+        report.Write(new { request.Provider, request.Subscriber, Events = events, reply.SilentSilos }, people =>
+        {
+            foreach (var one in reply.Events)
+            {
+                people.Line($"Subscriber '{request.Subscriber}' skips event {one.SequenceNumber} of stream '{one.Stream}'"
+                    + (request.All ? ", and each later one that is stored already and fails." : "."));
+            }
+
+            foreach (var silo in reply.SilentSilos)
+                people.Line($"Silo {silo} did not answer. The subscriber may still fail in the streams of that silo.");
+        });
+        return reply.SilentSilos.Count == 0 ? ExitCodes.Done : ExitCodes.NotDone;
     }
 }

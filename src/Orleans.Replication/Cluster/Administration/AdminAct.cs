@@ -26,6 +26,7 @@ internal sealed record AdminAct(OperatorRole Role, string Action, string Object)
         Kind.Rules when request.Rules.KindCase == RulesRequest.KindOneofCase.Rebuild =>
             Change("rebuild", $"index '{request.Rules.Rebuild}'"),
         Kind.Rules when request.Rules.Confirm is { } confirm => Change("confirm", $"expiry {confirm}"),
+        Kind.SkipEvents => Change(NameOf(request), FieldsOf(request)),
 
         // Their fields are names and numbers of the cluster.
         Kind.Settings or Kind.Transfer or Kind.Snapshot or Kind.Member or Kind.Time =>

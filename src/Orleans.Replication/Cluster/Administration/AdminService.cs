@@ -142,6 +142,10 @@ internal sealed partial class AdminService(
                 await (streams ?? throw new ArgumentException("This silo has no stream provider."))
                     .ReleaseAsync(request.ReleaseClass.Provider, request.ReleaseClass.GrainClass, cancellationToken).ConfigureAwait(false);
                 return Done();
+            case AdminRequest.KindOneofCase.SkipEvents:
+                var skipped = await (streams ?? throw new ArgumentException("This silo has no stream provider."))
+                    .SkipAsync(request.SkipEvents, cancellationToken).ConfigureAwait(false);
+                return new AdminResponse { SkipEvents = skipped };
             case AdminRequest.KindOneofCase.Rules when rules is not null:
                 call.MayHaveChanged = request.Rules.Query is null;
                 var answer = await rules.AnswerAsync(request.Rules, cancellationToken).ConfigureAwait(false);
@@ -167,7 +171,8 @@ internal sealed partial class AdminService(
     /// <summary>True for the changes that must notify or check all active silos.</summary>
     private static bool NeedsOrleans(AdminRequest request) => request
         is { Data: { Read: null, Decode: null, Usage: null } } or { Move.Action: not MoveAction.Show } or { Stores.Name: not "" }
-        or { Catalog.Name: not "" } or { ReleaseClass: not null } or { Rules.KindCase: not RulesRequest.KindOneofCase.None };
+        or { Catalog.Name: not "" } or { ReleaseClass: not null } or { SkipEvents: not null }
+        or { Rules.KindCase: not RulesRequest.KindOneofCase.None };
 
     private Task ChangeMemberAsync(string group, MemberRequest request, CancellationToken cancellationToken) => request.Change switch
     {

@@ -15,4 +15,9 @@ internal interface IStreamAdministration
     /// <exception cref="ArgumentException">The provider or the class is unknown.</exception>
     /// <exception cref="Network.Rpc.RpcException">A silo has the class.</exception>
     Task ReleaseAsync(string provider, string grainClass, CancellationToken cancellationToken);
+
+    /// <summary>Lets the agents skip the event for which a subscriber fails. They first try it once more.</summary>
+    /// <exception cref="ArgumentException">The provider is unknown, or the subscriber fails in several streams.</exception>
+    /// <exception cref="Network.Rpc.RpcException">No delivery to the subscriber fails.</exception>
+    Task<SkipEventsReply> SkipAsync(SkipEventsRequest request, CancellationToken cancellationToken);
 }

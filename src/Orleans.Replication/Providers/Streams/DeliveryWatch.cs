@@ -26,6 +26,9 @@ internal sealed partial class DeliveryWatch(EventLogs logs, DeliveryStatus statu
 
     private const int PageItems = 4096;
 
+    /// <summary>Each silo names only the subscribers that have failed longest.</summary>
+    private const int MaxNamedSubscribers = 3;
+
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(5);
 
     private volatile Backlog[] _backlogs = [];
@@ -39,7 +42,7 @@ internal sealed partial class DeliveryWatch(EventLogs logs, DeliveryStatus statu
     public void Participate(ISiloLifecycle lifecycle) =>
         loops.Subscribe(lifecycle, $"watch of stream provider {logs.Provider}", ServiceLifecycleStage.Active, RunAsync);
 
-    /// <summary>Returns the last measurement. The texts have no changing numbers, so equal alarms of several silos are equal.</summary>
+    /// <summary>Returns the last measurement. The texts rarely change, so equal alarms of several silos are equal.</summary>
     public StreamProviderStatus Describe()
     {
         var (provider, age, skipped) = (logs.Provider, Age, status.ReadSkipped());
@@ -53,6 +56,10 @@ internal sealed partial class DeliveryWatch(EventLogs logs, DeliveryStatus statu
         described.Alarms.AddRange(FindOverdue().Select(type =>
             $"Events of stream provider '{provider}' wait for the grain class '{type}', which no silo has. Start a silo with it. "
             + $"Or drop its events: orleans-replication streams release {Quote(provider)} {Quote($"{type}")} --at ADDRESS"));
+        var failing = FindFailing();
+        described.Alarms.AddRange(failing.Take(MaxNamedSubscribers).Select(Describe));
+        if (failing.Count > MaxNamedSubscribers)
+            described.Alarms.Add($"More subscribers of stream provider '{provider}' keep failing. The logs of the silos name them.");
         if (age > MaxAge + (3 * logs.Options.CheckpointInterval))
         {
             described.Alarms.Add(
@@ -75,14 +82,43 @@ internal sealed partial class DeliveryWatch(EventLogs logs, DeliveryStatus statu
     {
         var last = _backlogs;
         var count = await TryAsync(logs.CountAsync(ReadConsistency.Stale, cancellationToken).AsTask(), last.Length).ConfigureAwait(false);
-        _backlogs = await Task.WhenAll(Enumerable.Range(0, count)
-            .Select(number => TryAsync(ReadAsync(number, cancellationToken), last.ElementAtOrDefault(number)))).ConfigureAwait(false);
+        var blocked = status.Failing.List().Where(one => count > 0 && one is { IsPublished: true, IsOwnFault: true } && one.Age >= Interval)
+            .Select(one => EventLogs.NumberOf(one.Stream, count)).ToHashSet();
+        var reads = Enumerable.Range(0, count)
+            .Select(number => TryAsync(ReadAsync(number, blocked.Contains(number), cancellationToken), last.ElementAtOrDefault(number)));
+        _backlogs = await Task.WhenAll(reads).ConfigureAwait(false);
     }
 
     /// <summary>Quotes a name for a shell. That of a generic class has a backtick.</summary>
-    private static string Quote(string name) => name.All(c => char.IsLetterOrDigit(c) || c is '-' or '.' or '_') ? name : $"'{name}'";
+    private static string Quote(string name) => name.All(c => char.IsLetterOrDigit(c) || c is '-' or '.' or '_')
+        ? name
+        : $"'{name.Replace("'", @"'\''", StringComparison.Ordinal)}'";
 
-    private async Task<Backlog> ReadAsync(int number, CancellationToken cancellationToken)
+    private string Describe(FailingDelivery failing)
+    {
+        var text = $"Subscriber '{failing.Subscriber}' keeps failing for an event of stream '{failing.Stream}' of provider "
+            + $"'{logs.Provider}', and its later events wait. ";
+        if (FindBacklog(failing) is { Oldest: not null } backlog)
+        {
+            // In steps, because each new text is logged.
+            var percent = (int)((logs.Options.MaxQueueBytes - backlog.Bytes - 1) * 10.0 / logs.Options.MaxQueueBytes) * 10;
+            text += $"{(percent > 0 ? $"More than {percent}" : "Less than 10")} % of its queue of "
+                + $"{logs.Options.MaxQueueBytes >> 10} KiB is left, and then publishing is refused. ";
+        }
+
+        return text + "The log has the cause. Correct it, or skip the event: "
+            + $"orleans-replication streams skip {Quote(logs.Provider)} {Quote($"{failing.Subscriber}")} --at ADDRESS";
+    }
+
+    /// <summary>Returns the deliveries that have failed for too long, or whose queue is filling.</summary>
+    private List<FailingDelivery> FindFailing() => status.Failing.List()
+        .FindAll(one => one.IsOwnFault && (one.Age >= FailingDeliveries.AlarmTime || FindBacklog(one).Bytes > AlarmBytes));
+
+    private Backlog FindBacklog(FailingDelivery failing) =>
+        failing.IsPublished && _backlogs is [_, ..] all ? all[EventLogs.NumberOf(failing.Stream, all.Length)] : default;
+
+    /// <param name="isBlocked">True if a subscriber of the log keeps failing. Its alarm needs the whole size.</param>
+    private async Task<Backlog> ReadAsync(int number, bool isBlocked, CancellationToken cancellationToken)
     {
         var log = logs.Open(number);
         var page = await log.ReadAsync(0, 0, 1, ReadConsistency.Stale, cancellationToken).ConfigureAwait(false);
@@ -94,9 +130,9 @@ internal sealed partial class DeliveryWatch(EventLogs logs, DeliveryStatus statu
         var last = _backlogs.ElementAtOrDefault(number);
         var backlog = last.Oldest == first.Timestamp ? last : new(first.Timestamp, first.Offset, 0);
 
-        // Offsets have gaps, so only reading tells the size. It matters only until an absent class has its alarm anyway.
+        // Offsets have gaps, so only reading tells the size. For an absent class, it matters only until that has its alarm.
         var needsSize = extent.Bytes > AlarmBytes && status.ReadAwaited().Values.Any(absence => absence < MaxAbsence);
-        while (needsSize && backlog.Bytes <= AlarmBytes && backlog.CountedTo < extent.NextOffset)
+        while ((isBlocked || (needsSize && backlog.Bytes <= AlarmBytes)) && backlog.CountedTo < extent.NextOffset)
         {
             page = await log.ReadAsync(backlog.CountedTo, PageItems, OffsetLog.PageBytes, ReadConsistency.Stale, cancellationToken)
                 .ConfigureAwait(false);

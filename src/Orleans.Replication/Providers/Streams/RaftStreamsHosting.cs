@@ -27,8 +27,10 @@ public static partial class RaftReplicationExtensions
     /// </summary>
     /// <remarks>
     /// Each replica keeps only the latest changes since its start. A subscriber that needs older changes receives the current state instead (<see cref="StateChangeKind.Compacted"/>), and
-    /// continues from there. Subscribers do not delay each other. If a subscriber fails to process an event, Orleans retries for <see cref="StreamPullingAgentOptions.MaxEventDeliveryTime"/>, 1 minute, and then skips
-    /// the event. A new subscriber without a version may receive a few earlier changes. Explicit subscriptions need storage named <c>PubSubStore</c>: <c>AddRaftGrainStorage("PubSubStore")</c>.
+    /// continues from there. Subscribers do not delay each other. A failed delivery is repeated until it succeeds. An event is skipped
+    /// only by an operator, or if the application sets <see cref="StreamPullingAgentOptions.MaxEventDeliveryTime"/>.
+    /// A new subscriber without a version may receive a few earlier changes.
+    /// Explicit subscriptions need storage named <c>PubSubStore</c>: <c>AddRaftGrainStorage("PubSubStore")</c>.
     /// </remarks>
     /// <param name="builder">The silo.</param>
     /// <param name="name">The provider's name. A provider with a new name starts its streams at the current version.</param>
@@ -41,6 +43,10 @@ public static partial class RaftReplicationExtensions
         ArgumentException.ThrowIfNullOrEmpty(name);
 
         RaftStreamAdapterFactory.AddOptions(builder.Services, name, configureOptions);
+
+        // A default must come first, so that it replaces no setting that the application has made earlier.
+        builder.Services.Insert(0, ServiceDescriptor.Singleton<IConfigureOptions<StreamPullingAgentOptions>>(
+            new ConfigureNamedOptions<StreamPullingAgentOptions>(name, agent => agent.MaxEventDeliveryTime = Timeout.InfiniteTimeSpan)));
         builder.Services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(services => new QueueLimits(name, services));
         ProviderClaim.Add<RaftStreamOptions>(builder.Services, DataNames.Streams, name, options => options.Group);
         builder.Services.AddKeyedSingleton<EventLogs>(name, (services, _) => new EventLogs(name, services));

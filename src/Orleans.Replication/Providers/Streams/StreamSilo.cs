@@ -2,6 +2,7 @@ using Google.Protobuf;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 using Orleans.CodeGeneration;
+using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Providers.Streams.Delivering;
 using Orleans.Runtime;
 using Orleans.Serialization.Invocation;
@@ -16,6 +17,9 @@ internal sealed class StreamSilo(
 {
     public Task<byte[]> Report() =>
         Task.FromResult(services.GetService<StreamAdministration>()?.DescribeLocal().ToByteArray() ?? []);
+
+    public Task<byte[]> Skip(byte[] request) => Task.FromResult(
+        services.GetService<StreamAdministration>()?.SkipLocal(SkipEventsRequest.Parser.ParseFrom(request)).ToByteArray() ?? []);
 
     public Task<bool> RefusesWrites() => Task.FromResult(services.GetRequiredService<Outages>().RefusesWrites());
 

@@ -6,20 +6,35 @@ using Orleans.Replication.Providers.Streams.Logs;
 using Orleans.Replication.Providers.Streams.Reading;
 using Orleans.Replication.Raft.Time;
 using Orleans.Runtime;
+using Orleans.Runtime.Providers;
+using Orleans.Serialization.Invocation;
 using Orleans.Streams;
 
 namespace Orleans.Replication.Providers.Streams.Delivering;
 
 /// <summary>
-/// Runs the calls with which one pulling agent delivers batches. Orleans skips a batch whose calls have failed for
-/// <see cref="StreamPullingAgentOptions.MaxEventDeliveryTime"/>. So a call does not return while the subscriber is away, or a
-/// group is unavailable. Used only by the agent, one turn at a time.
+/// Runs the calls with which one pulling agent delivers batches. A call is repeated until it succeeds, or an operator skips its
+/// batch. If the application has set <see cref="StreamPullingAgentOptions.MaxEventDeliveryTime"/>, Orleans skips a batch whose
+/// calls have failed for that time. So even then, a call does not return while the subscriber is away, or a group is
+/// unavailable. Used only by the agent, one turn at a time.
 /// </summary>
+/// <param name="maxTime"><see cref="TimeSpan.MaxValue"/> without a limit.</param>
 internal sealed class Deliveries(
     StreamInternals internals, SubscriberClasses classes, MissedClasses missed, DeliveryStatus status, Outages outages,
     TimeSpan maxTime, TimeProvider time)
 {
+    private const ConfigureAwaitOptions Quietly = ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext;
+
     private static readonly Backoff Pauses = new(TimeSpan.FromMilliseconds(250), TimeSpan.FromSeconds(4));
+
+    /// <summary>The pause for a subscriber that has failed long enough for an alarm.</summary>
+    private static readonly TimeSpan LongPause = TimeSpan.FromSeconds(15);
+
+    /// <summary>
+    /// The positions that an operator has given up for each subscription. A subscriber that resumes with a stored token gets a
+    /// skipped batch again, and must not need the operator again.
+    /// </summary>
+    private readonly ConditionalWeakTable<GuidId, Positions> _skippable = [];
 
     /// <summary>The last failed call of each subscription. Orleans does not tell when it forgets a subscription.</summary>
     private readonly ConditionalWeakTable<GuidId, Failure> _failures = [];
@@ -32,6 +47,15 @@ internal sealed class Deliveries(
 
     /// <inheritdoc cref="RaftStreamOptions.ImplicitSubscribersStartAtToken"/>
     public bool StartsAtToken { get; init; }
+
+    /// <summary>The pauses that the application has chosen for a failing subscriber; usually null.</summary>
+    public IMessageDeliveryBackoffProvider? OwnPauses { get; init; }
+
+    /// <summary>Returns the position after the last event that is stored in the log of a batch.</summary>
+    public required Func<IAddressedBatch, long> FindEnd { get; init; }
+
+    /// <summary>True if the agent repeats a failed call itself. Within a short limit, Orleans does that.</summary>
+    private bool IsPatient => maxTime > FailingDeliveries.AlarmTime;
 
     /// <param name="reader">Null for the changes of a state.</param>
     /// <param name="mayRewind">True if the unread part of the log may have the start of the subscription.</param>
@@ -71,8 +95,17 @@ internal sealed class Deliveries(
             delivery.ExcusedAt = time.GetTimestamp();
         }
 
-        if (await SendAsync(delivery, first.Recipient!).ConfigureAwait(true) && delivery.Rewind is { } empty)
-            progress.Rewinds!.Move(subscription, empty.Position + 1);
+        try
+        {
+            if (await SendAsync(delivery, first.Recipient!).ConfigureAwait(true) && delivery.Rewind is { } empty)
+                progress.Rewinds!.Move(subscription, empty.Position + 1);
+        }
+        finally
+        {
+            TakeOrder(delivery);
+            delivery.Failing?.Dispose();
+            first.Recipient!.Awaited = null;
+        }
     }
 
     /// <summary>Reports the events that Orleans has given up.</summary>
@@ -98,7 +131,7 @@ internal sealed class Deliveries(
         return (IAddressedBatch)several[0];
     }
 
-    /// <summary>Calls the subscriber until it succeeds, or until it has failed by its own fault for long enough.</summary>
+    /// <summary>Calls the subscriber until it succeeds, is skipped, or has failed by its own fault for long enough.</summary>
     /// <returns>False if an operator has released its class.</returns>
     private async Task<bool> SendAsync(Delivery delivery, Recipient recipient)
     {
@@ -137,6 +170,16 @@ internal sealed class Deliveries(
                     delivery.ExcusedAt ??= calledAt;
                 }
 
+                if (NoteFailure(delivery, recipient, error, isOutage))
+                {
+                    if (delivery.FindUnknown(error) is not var (refused, unknown))
+                        return await SkipAsync(delivery, error).ConfigureAwait(true);
+                    await LeaveOutAsync(delivery, refused, unknown, error).ConfigureAwait(true);
+                    continue;
+                }
+
+                if (IsPatient)
+                    delivery.ExcusedAt ??= calledAt;
                 if (isOutage)
                 {
                     (delivery.ExcusedAt, wasLong) = (time.GetTimestamp(), false);
@@ -151,7 +194,7 @@ internal sealed class Deliveries(
                     // last one.
                     wasLong = true;
                 }
-                else if (delivery.ExcusedAt is not { } since || time.GetElapsedTime(since) > maxTime + pause)
+                else if (delivery.ExcusedAt is not { } since || time.GetElapsedTime(since) - pause > maxTime)
                 {
                     var failure =
                         new Failure(delivery.Call.TargetId, delivery.Batch.SequenceToken, TokensOf(delivery.Batch), error);
@@ -161,13 +204,78 @@ internal sealed class Deliveries(
             }
 
             if (!wasBusy)
-                await Task.Delay(pause, time, Stopping).ConfigureAwait(true);
+                await PauseAsync(delivery, pause).ConfigureAwait(true);
         }
+    }
+
+    /// <summary>Shows a failed attempt to the operators.</summary>
+    /// <returns>True if an operator has given its batch up.</returns>
+    private bool NoteFailure(Delivery delivery, Recipient recipient, Exception error, bool isOutage)
+    {
+        var failing = delivery.Failing ??= status.Failing.Add(delivery.Call.TargetId, delivery.Batches[0]);
+        failing.IsOwnFault = !isOutage;
+        if (TakeOrder(delivery)
+            || (!isOutage && _skippable.TryGetValue(delivery.Subscription, out var range) && range.Contains(failing.Position)))
+            return true;
+        if (isOutage || !IsPatient)
+            return false;
+
+        // This may hold the checkpoint back for days. The next agent should not repeat all that time for the other classes.
+        recipient.Awaited = ClassView.ClassOf(delivery.Call.TargetId.Type);
+        delivery.OwnFailures++;
+        if (delivery.LoggedAt is not { } logged || time.GetElapsedTime(logged) >= FailingDeliveries.AlarmTime)
+        {
+            delivery.LoggedAt = time.GetTimestamp();
+            status.Repeats(failing, error);
+        }
+
+        return false;
+    }
+
+    /// <summary>Remembers the positions that an operator's order covers.</summary>
+    /// <returns>False if there is no order.</returns>
+    private bool TakeOrder(Delivery delivery)
+    {
+        if (delivery.Failing is not { Order: not SkipOrder.None and var order } failing)
+            return false;
+        var last = delivery.Batches[^1];
+        var end = Math.Max(last.Position + 1, order == SkipOrder.All ? FindEnd(last) : 0);
+        var first = _skippable.TryGetValue(delivery.Subscription, out var earlier) ? earlier.First : failing.Position;
+        _skippable.AddOrUpdate(delivery.Subscription, new(Math.Min(first, failing.Position), end));
+        return true;
+    }
+
+    /// <summary>An operator's order ends the pause.</summary>
+    private async Task PauseAsync(Delivery delivery, TimeSpan pause)
+    {
+        var failing = delivery.Failing!;
+        if (failing.IsOwnFault && IsPatient)
+            pause = OwnPauses?.Next(delivery.OwnFailures - 1) ?? (failing.Age > FailingDeliveries.AlarmTime ? LongPause : pause);
+        await ((Task)failing.Ordered).WaitAsync(pause, time, Stopping).ConfigureAwait(Quietly);
+        Stopping.ThrowIfCancellationRequested();
+    }
+
+    /// <summary>Reports the batches of a call as lost, and moves the subscriber past them.</summary>
+    /// <returns>False if the subscriber has not answered that either.</returns>
+    private async Task<bool> SkipAsync(Delivery delivery, Exception error)
+    {
+        foreach (var batch in delivery.Batches)
+        {
+            status.Skipped(batch.StreamId, new EventSequenceTokenV2(batch.Position), delivery.Call.TargetId, error);
+            batch.SkipEvents();
+        }
+
+        await ReportAsync(delivery, new($"An operator has skipped events of stream {delivery.Batch.StreamId}.")).ConfigureAwait(true);
+        var sending = delivery.SendAsync();
+        await sending.ConfigureAwait(Quietly);
+        if (!sending.IsCompletedSuccessfully)
+            delivery.Call.Response = Response.FromResult<object?>(null);
+        return sending.IsCompletedSuccessfully;
     }
 
     /// <summary>
     /// Lets a subscriber leave out the events whose classes it lacks, and reports that. A rollout may bring a class, so
-    /// each subscription first waits once for it.
+    /// each subscription first waits once for it, for the application's time limit.
     /// </summary>
     /// <returns>False while it waits, and for any other error.</returns>
     private async Task<bool> TryGiveUpAsync(Delivery delivery, Exception error)
@@ -178,15 +286,22 @@ internal sealed class Deliveries(
         if (!givenUp.IsSupersetOf(unknown) && !(delivery.ExcusedAt is { } since && time.GetElapsedTime(since) > maxTime))
             return false;
         givenUp.UnionWith(unknown);
+        await LeaveOutAsync(delivery, refused, unknown, error).ConfigureAwait(true);
+        return true;
+    }
+
+    private async Task LeaveOutAsync(Delivery delivery, EventBatch refused, string[] unknown, Exception error)
+    {
         foreach (var batch in delivery.Events)
             batch.GiveUp(unknown);
         status.Skipped(refused.StreamId, new EventSequenceTokenV2(refused.Position), delivery.Call.TargetId, error);
-        var report = new StreamEventDeliveryFailureException(error.Message, error);
-        await internals.ReportErrorAsync((IAddressable)delivery.Call.Grain, delivery.Subscription, report).WaitAsync(Stopping)
-            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
+        await ReportAsync(delivery, new(error.Message, error)).ConfigureAwait(true);
         delivery.ExcusedAt = time.GetTimestamp();
-        return true;
     }
+
+    /// <summary>Calls <c>OnErrorAsync</c> of the subscriber. Never fails.</summary>
+    private async Task ReportAsync(Delivery delivery, StreamEventDeliveryFailureException report) => await internals
+        .ReportErrorAsync((IAddressable)delivery.Call.Grain, delivery.Subscription, report).WaitAsync(Stopping).ConfigureAwait(Quietly);
 
     private static List<StreamSequenceToken> TokensOf(IBatchContainer batch) => batch is IBatchContainerBatch several
         ? [.. several.BatchContainers.SelectMany(TokensOf)]
@@ -212,6 +327,11 @@ internal sealed class Deliveries(
     private sealed record Failure(
         GrainId Subscriber, StreamSequenceToken Token, List<StreamSequenceToken> Tokens, Exception Error);
 
+    private sealed record Positions(long First, long End)
+    {
+        public bool Contains(long position) => position >= First && position < End;
+    }
+
     /// <summary>One call of the agent, which can be sent several times.</summary>
     private sealed class Delivery(IOutgoingGrainCallContext call, StreamCall request)
     {
@@ -235,8 +355,18 @@ internal sealed class Deliveries(
         /// <summary>When the subscriber's own time began; null if Orleans' clock is right.</summary>
         public long? ExcusedAt { get; set; }
 
-        public IEnumerable<EventBatch> Events =>
-            (Batch is IBatchContainerBatch several ? several.BatchContainers : [Batch]).OfType<EventBatch>();
+        /// <summary>Null until an attempt has failed.</summary>
+        public FailingDelivery? Failing { get; set; }
+
+        /// <summary>The number of failed attempts that no outage explains.</summary>
+        public int OwnFailures { get; set; }
+
+        public long? LoggedAt { get; set; }
+
+        public List<IAddressedBatch> Batches =>
+            [.. (Batch is IBatchContainerBatch several ? several.BatchContainers : [Batch]).Cast<IAddressedBatch>()];
+
+        public IEnumerable<EventBatch> Events => Batches.OfType<EventBatch>();
 
         /// <summary>Returns the batch that an error refuses, with its unknown classes, unless these are given up.</summary>
         public (EventBatch Batch, string[] Classes)? FindUnknown(Exception error) =>

@@ -12,6 +12,10 @@ internal interface IStreamSilo : IGrainService
     [Alias("Report")]
     Task<byte[]> Report();
 
+    /// <summary>Runs <see cref="StreamAdministration.SkipLocal"/>, with an encoded request and result.</summary>
+    [Alias("Skip")]
+    Task<byte[]> Skip(byte[] request);
+
     /// <inheritdoc cref="Outages.RefusesWrites"/>
     [Alias("RefusesWrites")]
     Task<bool> RefusesWrites();

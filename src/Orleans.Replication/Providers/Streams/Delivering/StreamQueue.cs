@@ -7,6 +7,7 @@ using Orleans.Replication.Internals;
 using Orleans.Replication.Providers.Streams.Logs;
 using Orleans.Replication.Providers.Streams.Reading;
 using Orleans.Runtime;
+using Orleans.Runtime.Providers;
 using Orleans.Serialization;
 using Orleans.Streams;
 using Orleans.Streams.Core;
@@ -36,6 +37,7 @@ internal sealed partial class StreamQueue(
     private bool _knowsClasses;
     private Task _restart = Task.CompletedTask;
     private Type? _lastError;
+    private long _remindedAt = logs.Time.GetTimestamp();
 
     public Handshakes Handshakes => field ??= new(_internals, logs.Options.CheckpointInterval, logs.Time);
 
@@ -43,8 +45,10 @@ internal sealed partial class StreamQueue(
 
     public Deliveries Deliveries => field ??=
         new(_internals, _classes, Missed, _status, services.GetRequiredService<Outages>(),
-            _agent.MaxEventDeliveryTime, logs.Time)
+            _agent.MaxEventDeliveryTime > TimeSpan.Zero ? _agent.MaxEventDeliveryTime : TimeSpan.MaxValue, logs.Time)
         {
+            OwnPauses = services.GetKeyedService<IMessageDeliveryBackoffProvider>(logs.Provider),
+            FindEnd = batch => batch is EventBatch ? ReaderOf(batch.StreamId).End : states!.Value.Cache.Given + 1,
             StartsAtToken = logs.Options.ImplicitSubscribersStartAtToken,
         };
 
@@ -114,7 +118,7 @@ internal sealed partial class StreamQueue(
             history.Progress.News.AddRange(changes.Cast<StreamNews>());
             news.AddRange(changes);
             Handshakes.Rewinds = _stateRewinds.Take(logs.Provider, history.Serves);
-            news.AddRange(Handshakes.Rewinds.Select(rewind => rewind.Stream.StreamId).Where(IsOfState)
+            news.AddRange(Handshakes.Rewinds.Select(rewind => rewind.Stream.StreamId).Where(IsOfState).Concat(FindFailing(history))
                 .Select(stream => new StreamNews(stream, states!.Value.Cache.Given)));
         }
     }
@@ -163,6 +167,15 @@ internal sealed partial class StreamQueue(
 
     /// <inheritdoc/>
     public bool IsUnderPressure() => false;
+
+    /// <summary>Orleans drops the subscribers of a stream without news. So states with failing ones get news regularly.</summary>
+    private IEnumerable<StreamId> FindFailing(HistoryReceiver history)
+    {
+        if (logs.Time.GetElapsedTime(_remindedAt) < logs.Options.CheckpointInterval)
+            return [];
+        _remindedAt = logs.Time.GetTimestamp();
+        return _status.Failing.List().Where(one => !one.IsPublished).Select(one => one.Stream).Where(history.Serves);
+    }
 
     private EventReader ReaderOf(StreamId stream) => _readers[EventLogs.NumberOf(stream, _logs)];
 

@@ -15,6 +15,12 @@ internal sealed partial class DeliveryStatus(string provider, TimeProvider time,
 
     public string Provider => provider;
 
+    public FailingDeliveries Failing { get; } = new(time);
+
+    /// <summary>Logs why a delivery is repeated.</summary>
+    public void Repeats(FailingDelivery delivery, Exception reason) =>
+        LogRepeated(reason, delivery.Subscriber, delivery.Stream, provider, delivery.Position);
+
     /// <summary>Logs and counts a published batch that a subscriber will not get.</summary>
     /// <param name="stream">Default if it is unknown.</param>
     /// <param name="subscriber">Default if it is unknown, or for all subscribers.</param>
@@ -66,6 +72,11 @@ internal sealed partial class DeliveryStatus(string provider, TimeProvider time,
     private partial void LogSkipped(
         Exception reason, string provider, string stream, StreamSequenceToken token, string subscriber,
             StreamSequenceToken rewindToken);
+
+    [LoggerMessage(Level = LogLevel.Warning,
+        Message = "Subscriber {Subscriber} of stream {Stream} of provider '{Provider}' has failed at sequence number {Position}. "
+            + "The delivery is repeated, and its later events wait.")]
+    private partial void LogRepeated(Exception reason, GrainId subscriber, StreamId stream, string provider, long position);
 
     private sealed class Handle(DeliveryStatus status, GrainType type) : IDisposable
     {

@@ -152,6 +152,9 @@ internal sealed class EventBatch : IAddressedBatch, IOnDeserialized
     /// <summary>Leaves out the first event of a batch that <see cref="StartsAtToken"/>, before it is sent.</summary>
     public void StartAfterToken() => (_skipped, _startsAtToken) = (_skipped + 1, false);
 
+    /// <inheritdoc/>
+    public void SkipEvents() => _skipped = int.MaxValue;
+
     /// <summary>Lets the subscriber of this copy leave out the events with these classes, if it lacks them.</summary>
     public void GiveUp(string[] classes) => _givenUp = [.. GivenUp.Union(classes)];
 

@@ -18,7 +18,7 @@ internal sealed class Recipient(StreamSequenceToken? start)
     /// <summary>True if the subscriber has asked for this start, so it also wants events that it has had.</summary>
     public bool HasNamedStart { get; } = start is { EventIndex: not Unnamed };
 
-    /// <summary>Its grain class, while its next batch waits because no silo has that class.</summary>
+    /// <summary>Its grain class, while its next batch waits because no silo has that class, or because it keeps failing.</summary>
     public GrainType? Awaited { get; set; }
 }
 
@@ -30,4 +30,7 @@ internal interface IAddressedBatch : IBatchContainer
 
     /// <summary>Set by the cursor. It does not travel.</summary>
     Recipient? Recipient { get; }
+
+    /// <summary>Leaves out all events. The subscriber still learns the batch's token, so it does not ask for the batch again.</summary>
+    void SkipEvents();
 }

@@ -62,6 +62,10 @@ internal sealed class StateChangeBatch(StreamId streamId, GroupChange change) : 
     [Id(1)]
     private readonly GroupChange _change = change;
 
+    /// <summary>Earlier releases ignore this member, and get the change once more.</summary>
+    [Id(2)]
+    private bool _isSkipped;
+
     [NonSerialized]
     private IServiceProvider? _services;
 
@@ -89,6 +93,8 @@ internal sealed class StateChangeBatch(StreamId streamId, GroupChange change) : 
     /// <exception cref="ReplicationConfigurationException">The type of the subscription is not <see cref="StateChange{TState}"/>, or has another state type.</exception>
     public IEnumerable<Tuple<T, StreamSequenceToken>> GetEvents<T>()
     {
+        if (_isSkipped)
+            return [];
         if (Readers.GetOrAdd(typeof(T), FindReader) is not Func<GroupChange, IServiceProvider, T> read)
         {
             throw new ReplicationConfigurationException(
@@ -107,6 +113,9 @@ internal sealed class StateChangeBatch(StreamId streamId, GroupChange change) : 
 
     /// <inheritdoc/>
     public bool ImportRequestContext() => false;
+
+    /// <inheritdoc/>
+    public void SkipEvents() => _isSkipped = true;
 
     void IOnDeserialized.OnDeserialized(DeserializationContext context) => _services = context.ServiceProvider;
 

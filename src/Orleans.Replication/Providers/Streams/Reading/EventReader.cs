@@ -46,6 +46,9 @@ internal sealed partial class EventReader(
 
     public CursorMemory Memory => memory;
 
+    /// <summary>The position after the last event, at the last read.</summary>
+    public long End => pages.End;
+
     /// <summary>Adds the streams whose subscribers have something to do. The agent must process them before it calls again.</summary>
     /// <exception cref="ReplicationException">The log is unavailable. The news that were added are valid.</exception>
     public async Task ReadAsync(List<StreamNews> news, CancellationToken cancellationToken)

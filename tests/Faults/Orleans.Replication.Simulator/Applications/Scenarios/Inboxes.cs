@@ -38,6 +38,9 @@ internal sealed class Inboxes
     /// <summary>The classes that a silo lacks if it starts now.</summary>
     public IEnumerable<Type> Absent { get; set; } = [];
 
+    /// <summary>True if the agents skip an event for which its subscriber has failed for 10 s.</summary>
+    public bool HasTimeLimit { get; init; } = true;
+
     public bool SleepsAfterEachEvent { get; init; }
 
     /// <summary>If set, subscribers keep their highest sequence numbers here, and skip all events up to them.</summary>
@@ -93,7 +96,11 @@ internal sealed class Inboxes
         .Services.AddSingleton(this)
         .PostConfigure<GrainTypeOptions>(types => types.Classes.ExceptWith(Absent))
         .Configure<RaftStreamOptions>(Settings.Streams, options => (options.Queues, options.CheckpointInterval) = (4, Seconds(1)))
-        .Configure<StreamPullingAgentOptions>(Settings.Streams, options => options.MaxEventDeliveryTime = Seconds(10));
+        .Configure<StreamPullingAgentOptions>(Settings.Streams, options =>
+        {
+            if (HasTimeLimit)
+                options.MaxEventDeliveryTime = Seconds(10);
+        });
 }
 
 internal interface IInbox : IGrainWithStringKey

@@ -35,6 +35,22 @@ internal static class StreamsClasses
         sim.Require(app.Errors == 0, $"The subscribers have got {app.Errors} errors.");
     }
 
+    [Scenario]
+    public static async Task Without_a_time_limit_an_unknown_class_waits_until_an_operator_skips_it(Simulation sim)
+    {
+        var app = await StartAsync(sim, _ => { }, hasTimeLimit: false);
+        await PublishAsync(app, "parcel-2", new Scanned(1, "a"), new Weighed(0, "b"), new Scanned(2, "c"));
+        await PublishAsync(app, "parcel-2", new Weighed(0, "b"), new Scanned(3, "c"));
+        await sim.Delay(Seconds(150));
+        sim.Require(app.Count("open") + app.Errors == 0, "A subscriber has not waited for the class.");
+
+        var terminal = new Terminal(app.Cluster);
+        foreach (var key in Inboxes.Keys)
+            await terminal.RequireAsync($"streams skip {Settings.Streams} parceltracker/open/{key}");
+        await sim.Delay(Seconds(10));
+        await app.RequireAsync("open", [1, 2], seconds: 1);
+    }
+
     private static async Task PassOverAsync(Simulation sim, int batchesInCall)
     {
         var app = await StartAsync(sim, options => options.BatchContainerBatchSize = batchesInCall);
@@ -57,10 +73,13 @@ internal static class StreamsClasses
             $"{skipped.Sum()} losses were counted, and {app.Errors} were reported to the subscribers.");
     }
 
-    private static async Task<Inboxes> StartAsync(Simulation sim, Action<StreamPullingAgentOptions> configure)
+    private static async Task<Inboxes> StartAsync(Simulation sim, Action<StreamPullingAgentOptions> configure, bool hasTimeLimit = true)
     {
         var app = new Inboxes(
-            sim, Settings.Default(sim) with { More = silo => silo.Services.PostConfigure(Settings.Streams, configure) });
+            sim, Settings.Default(sim) with { More = silo => silo.Services.PostConfigure(Settings.Streams, configure) })
+        {
+            HasTimeLimit = hasTimeLimit,
+        };
         await app.Cluster.StartAsync();
         foreach (var kind in (string[])["open", "sealed"])
         {
