@@ -357,8 +357,13 @@ public sealed partial class RaftGroup
     /// <returns>The log index of the snapshot; 0 if there is no data yet.</returns>
     public Task<long> TakeSnapshotAsync(CancellationToken cancellationToken = default) => Serving.TakeSnapshotAsync(cancellationToken);
 
-    /// <inheritdoc cref="Upkeep.SpaceReturn.RequestAsync"/>
+    /// <summary>Merges the files of this replica, and drops its log so far. Call <see cref="PurgeLogAsync"/> afterwards.</summary>
+    /// <inheritdoc cref="Upkeep.Erasure.RunAsync"/>
     internal Task<(long Before, long After)> CompactAsync(CancellationToken cancellationToken) => InService.CompactAsync(cancellationToken);
+
+    /// <summary>Removes the dropped entries of all groups of the node from the files of their common log.</summary>
+    /// <exception cref="IOException">The disk is too full, or the log has failed.</exception>
+    internal Task PurgeLogAsync(CancellationToken cancellationToken) => InService.PurgeLogAsync(cancellationToken);
 
     /// <summary>
     /// Writes a backup of this replica's state: everything it has applied up to one log entry, including sessions and versions. The replica continues to serve. A backup does not

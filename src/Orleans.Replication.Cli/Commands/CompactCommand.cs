@@ -3,9 +3,10 @@ using Orleans.Replication.Cluster.Messages;
 
 namespace Orleans.Replication.Cli;
 
-/// <summary><c>compact</c>: gives the space of cleared and replaced records back now.</summary>
+/// <summary><c>compact</c>: removes cleared and replaced records from the files now.</summary>
 internal sealed class CompactCommand() : RemoteCommand(
-    "compact", "Gives the disk space of cleared and replaced data back now, on one silo after the other. Without --group: of all groups and sets.")
+    "compact",
+    "Removes cleared and replaced data from the files now, on one silo after the other. Without --group: of all groups and sets.")
 {
     protected override bool IsForAllGroups => true;
 

@@ -9,12 +9,16 @@ namespace Orleans.Replication.Raft.Log;
 /// <param name="Claims">The indexes after which members need the log. A claim is met completely or not at all.</param>
 internal readonly record struct LogTail(LogSize Always, LogSize OnClaim, IReadOnlyCollection<long>? Claims)
 {
+    /// <summary>No entry up to this index is kept, whatever the sizes and the claims say.</summary>
+    public long GivenUpThrough { get; init; }
+
     /// <summary>Returns the last entry to remove.</summary>
     /// <param name="records">The log. It has all entries after <paramref name="removed"/>, up to the snapshot.</param>
     /// <param name="removed">The last entry that was removed already.</param>
     /// <param name="snapshot">The last entry in the snapshot.</param>
     public long FindCut(GroupRecords records, long removed, long snapshot)
     {
+        removed = Math.Max(removed, Math.Min(GivenUpThrough, snapshot));
         var oldestClaim = Claims?.Where(claim => claim >= removed).DefaultIfEmpty(snapshot).Min() ?? snapshot;
         var (cut, size) = (snapshot, default(LogSize));
         for (var index = snapshot; index > removed; index--)

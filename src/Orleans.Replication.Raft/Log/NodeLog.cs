@@ -17,6 +17,7 @@ namespace Orleans.Replication.Raft.Log;
 /// <item>Segments are used one after the other. The first segment is reused when no group needs its records. If most of the log is not needed any more, the needed records of the
 /// oldest segments are written again at the end. So a group without new writes does not block the reuse of old segments.</item>
 /// <item>There is always an empty segment after the current one. So if a file is lost, there is a gap in the numbers.</item>
+/// <item>A purge empties and deletes all present segments in that way, because they also contain records that are not needed.</item>
 /// </list>
 /// </summary>
 internal sealed class NodeLog : IBatchWriter, IDisposable
@@ -47,6 +48,12 @@ internal sealed class NodeLog : IBatchWriter, IDisposable
     private long _writingSince;
     private long _flushTicks;
     private volatile bool _isStopping;
+
+    /// <summary>The purge that the writer has not begun yet.</summary>
+    private TaskCompletionSource? _nextPurge;
+
+    /// <summary>The running purge. It deletes the segments up to a number, and none is reused meanwhile.</summary>
+    private (TaskCompletionSource Ended, long Through)? _purge;
 
     private NodeLog(ILogDisk disk, int segmentBytes, bool hasWriter)
     {
@@ -87,6 +94,9 @@ internal sealed class NodeLog : IBatchWriter, IDisposable
 
     /// <summary>The number of segments: the current one, the earlier ones, and the empty one after it.</summary>
     public int SegmentCount => _segments.Count;
+
+    /// <summary>The free space that <see cref="PurgeAsync"/> needs: two new segments, and one for the copies.</summary>
+    public long PurgeBytes => 3L * _segmentBytes;
 
     private LogSegment Current => _segments[^2];
 
@@ -175,6 +185,22 @@ internal sealed class NodeLog : IBatchWriter, IDisposable
         }
     }
 
+    /// <summary>
+    /// Removes all dropped records from the disk. The needed ones move to new files, one segment with each batch.
+    /// </summary>
+    /// <exception cref="IOException">The log has failed, or was closed.</exception>
+    public Task PurgeAsync(CancellationToken cancellationToken)
+    {
+        lock (Gate)
+        {
+            if (Failure is not null || _isStopping)
+                throw NotPurged();
+            _nextPurge ??= NewFlush();
+            _writer?.Wake();
+            return _nextPurge.Task.WaitAsync(cancellationToken);
+        }
+    }
+
     /// <summary>Writes all waiting records, and flushes them.</summary>
     /// <returns>False if no record was waiting, or if the log accepts no more writes.</returns>
     public bool WriteWaiting() => TakeBatch() > 0 && WriteBatch();
@@ -185,7 +211,13 @@ internal sealed class NodeLog : IBatchWriter, IDisposable
         long bytes;
         lock (Gate)
         {
-            if (_waiting.Count == 0 || Failure is not null)
+            if (_purge is null && _nextPurge is { } requested)
+            {
+                _purge = (requested, _segments[^1].Number);
+                _nextPurge = null;
+            }
+
+            if ((_waiting.Count == 0 && (_purge is null || _isStopping)) || Failure is not null)
                 return 0;
             (_waiting, _writing) = (_writing, _waiting);
             (_flushing, _flush) = (_flush, NewFlush());
@@ -195,7 +227,7 @@ internal sealed class NodeLog : IBatchWriter, IDisposable
         }
 
         Interlocked.Exchange(ref _writingSince, Stopwatch.GetTimestamp());
-        return bytes;
+        return Math.Max(bytes, 1);
     }
 
     /// <inheritdoc/>
@@ -204,6 +236,9 @@ internal sealed class NodeLog : IBatchWriter, IDisposable
         var flush = _flushing;
         try
         {
+            // A reused segment has former records after its end. So the empty one is purged too.
+            while (Current.Number <= _purge?.Through)
+                UseNextSegment();
             foreach (var record in _writing)
                 Write(record);
             Flush();
@@ -212,6 +247,7 @@ internal sealed class NodeLog : IBatchWriter, IDisposable
             // A segment can be reused only after the record that made it unnecessary is on disk.
             _idleSegments = _idleSegmentsSoon;
             DeleteIdleSegments();
+            EndPurgeIfDone();
         }
         catch (Exception e)
         {
@@ -236,6 +272,7 @@ internal sealed class NodeLog : IBatchWriter, IDisposable
             WriteWaiting();
         else
             _writer.Dispose();
+        FailPurges();
         foreach (var segment in _segments)
             segment.File.Dispose();
     }
@@ -248,14 +285,37 @@ internal sealed class NodeLog : IBatchWriter, IDisposable
             Failure = exception;
         flush.SetException(exception);
         _flush.SetException(exception);
+        FailPurges();
         Failed?.Invoke(exception);
+    }
+
+    private IOException NotPurged() => new("The log has failed or was closed, so its files may still have deleted values.", Failure);
+
+    private void EndPurgeIfDone()
+    {
+        if (_purge is not var (ended, through) || _segments[0].Number <= through)
+            return;
+        lock (Gate)
+            _purge = null;
+        ended.SetResult();
+    }
+
+    private void FailPurges()
+    {
+        lock (Gate)
+        {
+            _purge?.Ended.TrySetException(NotPurged());
+            _nextPurge?.TrySetException(NotPurged());
+        }
     }
 
     /// <summary>Copies at most the size of one segment, but frees many if each has only a few needed records.</summary>
     /// <param name="first">The place of the first segment with needed records.</param>
     private void AddWhatKeepsOldSegments(int first)
     {
-        var end = _segments.Count - MinSegments - (2 * _segments.Sum(segment => segment.LiveBytes) / _segmentBytes);
+        var end = _purge is var (_, through)
+            ? _segments.Count(segment => segment.Number <= through)
+            : _segments.Count - MinSegments - (2 * _segments.Sum(segment => segment.LiveBytes) / _segmentBytes);
         if (first >= end)
             return;
         var (last, bytes) = (first, _segments[first].LiveBytes);
@@ -315,8 +375,9 @@ internal sealed class NodeLog : IBatchWriter, IDisposable
     private void UseNextSegment()
     {
         var number = _segments[^1].Number + 1;
+        var reuses = _idleSegments > 0 && _purge is null;
         LogSegment next;
-        if (_idleSegments == 0)
+        if (!reuses)
         {
             // With large batches, the zeros would cost more than the slower flushes.
             next = Create(number, writesZeros: !Current.HasLargeBatches);
@@ -330,7 +391,7 @@ internal sealed class NodeLog : IBatchWriter, IDisposable
 
         lock (Gate)
         {
-            if (_idleSegments > 0)
+            if (reuses)
                 RemoveFirst();
             _segments.Add(next);
         }
@@ -339,7 +400,7 @@ internal sealed class NodeLog : IBatchWriter, IDisposable
     /// <summary>Deletes unneeded segments, except for some that are kept for reuse. Without this, a snapshot would not free disk space.</summary>
     private void DeleteIdleSegments()
     {
-        while (_idleSegments > MaxIdleSegments)
+        while (_idleSegments > (_purge is null ? MaxIdleSegments : 0))
         {
             var idle = _segments[0];
             lock (Gate)

@@ -24,9 +24,40 @@ internal sealed class LogRetention(
     /// <summary>When a member was last seen to be absent. One may have been absent before the start, so that counts too.</summary>
     private long _missedAt = time.GetTimestamp();
     private bool _wasLong;
+    private long _givenUpThrough;
 
     /// <summary>Returns the tail to keep now.</summary>
-    public LogTail Decide()
+    public LogTail Decide() => Measure() with { GivenUpThrough = Volatile.Read(ref _givenUpThrough) };
+
+    /// <summary>Removes the entries up to an index that the snapshot contains. A member that lacks them then gets the snapshot.</summary>
+    public void GiveUpThrough(long index)
+    {
+        Volatile.Write(ref _givenUpThrough, index);
+        snapshots.Used?.Invoke();
+    }
+
+    /// <summary>Frees space without a new snapshot, if the disk needs it, or a claim or an absence has ended. Call this regularly.</summary>
+    public async ValueTask ReviewAsync()
+    {
+        var wasLong = _wasLong;
+        (_wasLong, snapshots.IsDiskTight) = (CheckAbsence(), disk.IsTight);
+        if (!(snapshots.TakeEndedClaims() || disk.IsTight || (wasLong && !_wasLong)) || snapshots.Current is not { } current)
+            return;
+
+        // The caller may run on the timer that all groups share.
+        await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+        try
+        {
+            snapshots.Used?.Invoke();
+            snapshots.Reclaim(current.Index, disk.IsTight);
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            // The next snapshot does the same, and reports the failure.
+        }
+    }
+
+    private LogTail Measure()
     {
         if (snapshots.Current is not { } snapshot)
             return default;
@@ -51,27 +82,6 @@ internal sealed class LogRetention(
         return (options.PointClaims is { } find ? find() : []) is { } ofPoints
             ? new LogTail(always, onClaim, [.. snapshots.Claims, .. ofPoints])
             : new LogTail(Always: onClaim, onClaim, Claims: []);
-    }
-
-    /// <summary>Frees space without a new snapshot, if the disk needs it, or a claim or an absence has ended. Call this regularly.</summary>
-    public async ValueTask ReviewAsync()
-    {
-        var wasLong = _wasLong;
-        (_wasLong, snapshots.IsDiskTight) = (CheckAbsence(), disk.IsTight);
-        if (!(snapshots.TakeEndedClaims() || disk.IsTight || (wasLong && !_wasLong)) || snapshots.Current is not { } current)
-            return;
-
-        // The caller may run on the timer that all groups share.
-        await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
-        try
-        {
-            snapshots.Used?.Invoke();
-            snapshots.Reclaim(current.Index, disk.IsTight);
-        }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
-        {
-            // The next snapshot does the same, and reports the failure.
-        }
     }
 
     /// <summary>

@@ -343,6 +343,13 @@ internal sealed class Database
     /// <summary>Like <see cref="FileBytes"/>, without the files that only open scans still use.</summary>
     public long LiveFileBytes => ReadNumber("rocksdb.live-sst-files-size");
 
+    /// <summary>RocksDB's sequence number of the last write.</summary>
+    public ulong LastWrite => _rocks.GetLatestSequenceNumber();
+
+    /// <summary>True if an open snapshot shows the database as it was before a write.</summary>
+    public bool IsReadBefore(ulong write) =>
+        ReadNumber("rocksdb.num-snapshots") > 0 && (ulong)ReadNumber("rocksdb.oldest-snapshot-sequence") < write;
+
     /// <summary>True if a merge has failed, usually because of a full disk. RocksDB then stops merging until the database is opened again.</summary>
     public bool HasStoppedMerging => _hasFailedMerge || ReadNumber("rocksdb.background-errors") > 0;
 

@@ -75,7 +75,7 @@ internal static unsafe class DatabaseFiles
         using (var ended = new ManualResetEvent(false))
         {
             var supervisor = new Timer(_ => EndUnlessAllowed(), null, CheckInterval, CheckInterval);
-            rocks.CompactRange(first, last);
+            CompactRange(rocks, first, last);
             supervisor.Dispose(ended);
             ended.WaitOne();
         }
@@ -88,6 +88,31 @@ internal static unsafe class DatabaseFiles
         {
             if (!mayGoOn() && Interlocked.Exchange(ref isEnded, 1) == 0)
                 Api.rocksdb_disable_manual_compaction(rocks.Handle);
+        }
+    }
+
+    /// <summary>
+    /// A merge of all keys also rewrites the last level. By default, RocksDB leaves its files alone, although they may have
+    /// former values that a reader once needed.
+    /// </summary>
+    private static void CompactRange(RocksDb rocks, byte[]? first, byte[]? last)
+    {
+        const byte ForceOptimized = 3;
+        if (first is not null || last is not null)
+        {
+            rocks.CompactRange(first, last);
+            return;
+        }
+
+        var options = Api.rocksdb_compactoptions_create();
+        try
+        {
+            Api.rocksdb_compactoptions_set_bottommost_level_compaction(options, ForceOptimized);
+            Api.rocksdb_compact_range_opt(rocks.Handle, options, (byte*)null, 0, (byte*)null, 0);
+        }
+        finally
+        {
+            Api.rocksdb_compactoptions_destroy(options);
         }
     }
 

@@ -249,6 +249,19 @@ internal sealed class StateStore : IDisposable
     /// <inheritdoc cref="Database.LiveFileBytes"/>
     public long LiveFileBytes => Ask(database => database.LiveFileBytes);
 
+    /// <summary>Returns the <see cref="Database.LastWrite"/> that includes all applied entries.</summary>
+    public ulong FindLastWrite()
+    {
+        GiveAll();
+        return Ask(database => database.LastWrite);
+    }
+
+    /// <inheritdoc cref="Database.IsReadBefore"/>
+    public bool IsReadBefore(ulong write) => Ask(database => database.IsReadBefore(write));
+
+    /// <summary>Returns the files of the state; none while the database is closed.</summary>
+    public IReadOnlyList<StateFile> ListFiles() => Ask(database => database.ListFiles()) ?? [];
+
     /// <summary>An estimate of the bytes in the files that were cleared since the start, or since the last merge of all files.</summary>
     public long ClearedBytes => Interlocked.Read(ref _clearedBytes);
 

@@ -1,4 +1,5 @@
 using System.Security.Cryptography;
+using System.Text;
 using Orleans.Replication.Raft.Tests.Cluster;
 
 namespace Orleans.Replication.Raft.Tests.Disk;
@@ -40,6 +41,45 @@ public sealed class SpaceReturnTests
 
         Assert.True(before > 4 << 20 && after < 1 << 20, $"from {before} to {after}");
         Assert.Equal("a short value", member.Read("7"));
+    }
+
+    [Fact]
+    public async Task A_request_removes_a_value_from_the_tail_of_the_log_and_from_files_that_a_reader_has_needed()
+    {
+        const string Value = "Zq7#Xk4471902$wVb";
+        await using var cluster = await StartWithDataAsync();
+        var member = cluster.Members[0];
+        await member.Group.ProposeAsync(KeyValueTable.Put("person", Value), Cancelled);
+        Task compacting;
+        using (member.Group.Pin())
+        {
+            await member.Group.ProposeAsync(KeyValueTable.Put("person", "erased"), Cancelled);
+            await member.Group.TakeSnapshotAsync(Cancelled);
+            Assert.Equal(["", ".sst"], Search().Select(Path.GetExtension).Distinct().Order());
+            compacting = member.Group.CompactAsync(Cancelled);
+        }
+
+        await compacting;
+        await member.Group.ProposeAsync(KeyValueTable.Put("later", "kept"), Cancelled);
+        await member.Group.PurgeLogAsync(Cancelled);
+
+        Assert.Empty(Search());
+        await member.StopAsync(Cancelled);
+        await member.StartAsync();
+        Assert.Equal("kept", await member.ReadLinearizableAsync("later", Cancelled));
+
+        List<string> Search() =>
+        [
+            .. Directory.GetFiles(member.Folder, "*", SearchOption.AllDirectories)
+                .Where(file => new FileInfo(file).Length > 0 && Read(file).Contains(Value, StringComparison.Ordinal)),
+        ];
+
+        static string Read(string file)
+        {
+            using var stream = File.Open(file, FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete);
+            using var reader = new StreamReader(stream, Encoding.Latin1, detectEncodingFromByteOrderMarks: false);
+            return reader.ReadToEnd();
+        }
     }
 
     private static async Task<TestCluster> StartWithDataAsync(int records = Records)

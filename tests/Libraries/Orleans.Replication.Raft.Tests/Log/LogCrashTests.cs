@@ -101,12 +101,13 @@ public sealed class LogCrashTests
             for (var round = 0; round < 400; round++)
             {
                 var changes = _groups.Where(group => _random.Next(group.Id == 3 ? 40 : 2) == 0).Select(group => group.Change(_random, Candidates)).ToList();
+                var purge = _random.Next(60) == 0 ? log.PurgeAsync(CancellationToken.None) : Task.CompletedTask;
                 while (log.WriteWaiting())
                 {
                     // Several batches are written when a segment is full.
                 }
 
-                await Task.WhenAll(changes);
+                await Task.WhenAll([.. changes, purge]);
                 foreach (var group in _groups)
                     await group.SettleAsync(_random);
                 mostLiveBytes = Math.Max(mostLiveBytes, _groups.Sum(group => group.LiveBytes));
