@@ -114,7 +114,13 @@ internal sealed class StreamAdministration(IServiceProvider services) : IStreamA
         }
 
         // The subscriber may have accepted its event meanwhile. The order must not hit the next one.
-        var order = new SkipEventsRequest(request) { OnlyFinds = false, Found = { found.Events } };
+        var order = new SkipEventsRequest(request) { OnlyFinds = false };
+        if (!request.All && found.Events.MinBy(one => one.SequenceNumber) is { } first)
+        {
+            order.Stream = first.Stream;
+            order.SequenceNumber = first.SequenceNumber;
+        }
+
         var skipped = streams.Count == 0 ? found : await AskAllAsync(order, cancellationToken).ConfigureAwait(false);
         if (skipped.Events.Count > 0)
             return skipped;
@@ -134,7 +140,7 @@ internal sealed class StreamAdministration(IServiceProvider services) : IStreamA
         {
             var failing = new FailingEvent { Stream = delivery.Stream.ToString(), SequenceNumber = delivery.Position };
             if (delivery.Subscriber.ToString() != request.Subscriber || (request.Stream.Length > 0 && request.Stream != failing.Stream)
-                || !(request.OnlyFinds || request.All || request.Found.Contains(failing)))
+                || !(request.OnlyFinds || request.All || request.SequenceNumber == delivery.Position))
                 continue;
             reply.Events.Add(failing);
             if (!request.OnlyFinds)

@@ -76,10 +76,9 @@ internal static partial class SerializerErrors
                select names.Contains(part) ? part : UnknownPart;
     }
 
-    /// <summary>Returns the names of the members of all the application's types that a value of this type can contain.</summary>
+    /// <summary>Returns the names of the public members of all the application's types that a value of this type can contain.</summary>
     private static HashSet<string> FindMemberNames(Type root)
     {
-        const BindingFlags All = BindingFlags.Instance | BindingFlags.Public | BindingFlags.NonPublic;
         var names = new HashSet<string>(StringComparer.OrdinalIgnoreCase);
         var seen = new HashSet<Type>();
         var waiting = new Queue<Type?>([root]);
@@ -92,7 +91,7 @@ internal static partial class SerializerErrors
             if (type.Namespace?.Split('.')[0] == nameof(System))
                 continue;
             waiting.Enqueue(type.BaseType);
-            foreach (var member in type.GetProperties(All).Concat<MemberInfo>(type.GetFields(All)))
+            foreach (var member in type.GetProperties().Concat<MemberInfo>(type.GetFields()))
             {
                 names.Add(member.Name);
                 names.Add(member.GetCustomAttribute<JsonPropertyAttribute>()?.PropertyName
