@@ -1,6 +1,4 @@
 using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Options;
-using Orleans.Configuration;
 using Orleans.GrainDirectory;
 using static Orleans.GrainDirectory.GrainDirectoryAttribute;
 
@@ -24,6 +22,7 @@ internal sealed class DirectoryChoice(IServiceCollection registrations)
 {
     private readonly Dictionary<string, ServiceDescriptor> _requested = [];
     private ServiceDescriptor? _implied;
+    private Func<IServiceProvider, bool>? _isWanted;
 
     /// <summary>Returns the object of these services, and adds it at the first call.</summary>
     public static DirectoryChoice Of(IServiceCollection services)
@@ -41,17 +40,21 @@ internal sealed class DirectoryChoice(IServiceCollection registrations)
     public void NoteRequested(string name) => _requested.Add(name, FindLast(name)!);
 
     /// <summary>Notes the registration of the <see cref="ImpliedDirectory"/>.</summary>
-    public void NoteImplied(ServiceDescriptor directory) => _implied = directory;
+    public void NoteImplied(ServiceDescriptor directory, Func<IServiceProvider, bool> isWanted)
+    {
+        _implied = directory;
+        _isWanted = isWanted;
+    }
 
     /// <summary>True if the silo has the implied directory, and the application has neither declined it nor registered another.</summary>
     public bool UsesImplied(IServiceProvider services)
     {
-        if (_implied is null)
+        if (_implied is null || _isWanted is null)
             return false;
 
         // An application that wraps the directory removes its registration, and calls the factory itself.
         var isHidden = FindLast(DEFAULT_GRAIN_DIRECTORY) != _implied && registrations.Contains(_implied);
-        return !isHidden && services.GetRequiredService<IOptions<RaftClusteringOptions>>().Value.UseRaftDirectory;
+        return !isHidden && _isWanted(services);
     }
 
     public bool Uses(string name, IServiceProvider services) =>

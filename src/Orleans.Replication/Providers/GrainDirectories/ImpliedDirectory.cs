@@ -17,11 +17,13 @@ internal static class ImpliedDirectory
 {
     private const string UnusedName = "orleans-replication-unused";
 
-    public static void AddTo(IServiceCollection services, DirectoryChoice choice, Func<IServiceProvider, string, IGrainDirectory> create)
+    /// <returns>The registration of the directory.</returns>
+    public static ServiceDescriptor AddTo(
+        IServiceCollection services, Func<IServiceProvider, bool> isUsed, Func<IServiceProvider, string, IGrainDirectory> create)
     {
         var used = new ServiceCollection().AddGrainDirectory(
             GrainDirectoryAttribute.DEFAULT_GRAIN_DIRECTORY,
-            (provider, name) => choice.UsesImplied(provider) ? create(provider, name) : null!);
+            (provider, name) => isUsed(provider) ? create(provider, name) : null!);
         var unused = new ServiceCollection().AddGrainDirectory(UnusedName, static (_, _) => new EmptyDirectory());
         foreach (var (ifUsed, otherwise) in used.Zip(unused))
         {
@@ -30,14 +32,15 @@ internal static class ImpliedDirectory
                 // First, because the last registration of a name wins.
                 services.Insert(0, ifUsed);
                 services.Add(otherwise);
-                choice.NoteImplied(ifUsed);
             }
             else
             {
                 services.AddSingleton(
-                    ifUsed.ServiceType, provider => (choice.UsesImplied(provider) ? ifUsed : otherwise).ImplementationFactory!(provider));
+                    ifUsed.ServiceType, provider => (isUsed(provider) ? ifUsed : otherwise).ImplementationFactory!(provider));
             }
         }
+
+        return used.Single(service => service.IsKeyedService);
     }
 
     private sealed class EmptyDirectory : IGrainDirectory

@@ -16,6 +16,7 @@ internal static class LeaseHosting
     {
         if (services.Any(service => service.ServiceType == typeof(SiloLease)))
             return;
+        DirectoryChoice.Of(services);
         services.TryAddSingleton<LifecycleLoops>();
         services.TryAddSingleton<ILeaseClient, LeaseClient>();
         services.AddSingleton<FormerLease>();

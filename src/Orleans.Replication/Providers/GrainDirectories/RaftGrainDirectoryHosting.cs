@@ -100,10 +100,13 @@ public static class RaftGrainDirectoryServiceCollectionExtensions
     }
 
     /// <summary>Adds the <see cref="ImpliedDirectory"/>. Call it once.</summary>
-    internal static void AddImpliedDirectory(IServiceCollection services)
+    /// <param name="services">The services of the silo.</param>
+    /// <param name="isWanted">Returns false if the application has declined the directory.</param>
+    internal static void AddImpliedDirectory(IServiceCollection services, Func<IServiceProvider, bool> isWanted)
     {
         var choice = AddCommonServices(services, GrainDirectoryAttribute.DEFAULT_GRAIN_DIRECTORY, configureOptions: null);
-        ImpliedDirectory.AddTo(services, choice, CreateGrainDirectory);
+        var directory = ImpliedDirectory.AddTo(services, choice.UsesImplied, CreateGrainDirectory);
+        choice.NoteImplied(directory, isWanted);
     }
 
     private static DirectoryChoice AddCommonServices(

@@ -84,8 +84,13 @@ public sealed class ProviderGroupValidatorTests
             + "(UseRemoteRaftReplication). Set RaftStreamOptions.StateChanges to false", message, StringComparison.Ordinal);
     }
 
-    private static void Validate(IHost host) =>
-        host.Services.GetServices<IConfigurationValidator>().OfType<ProviderGroupValidator>().Single().ValidateConfiguration();
+    /// <summary>Clustering has two validators, because it brings a grain directory.</summary>
+    private static void Validate(IHost host)
+    {
+        var validators = host.Services.GetServices<IConfigurationValidator>().OfType<ProviderGroupValidator>().ToList();
+        Assert.InRange(validators.Count, 1, 2);
+        validators.ForEach(validator => validator.ValidateConfiguration());
+    }
 
     private static IHost Build(Action<ISiloBuilder> configure)
     {

@@ -110,7 +110,7 @@ internal sealed class ErrandGrain([PersistentState(BasketKeeper.State)] IPersist
         {
             await basket.WriteStateAsync();
         }
-        catch (ReplicationException)
+        catch (Exception)
         {
             errand.HasFailed = true;
             throw;
