@@ -38,7 +38,7 @@ public sealed class MissingPartsTests : IDisposable
     [Theory, MemberData(nameof(OfOtherFeatures))]
     [Trait("Takes", "long")]
     public async Task A_silo_without_the_feature_works_and_does_not_warn(string part) =>
-        Assert.Empty((await RunAsync(part)).Warnings);
+        Assert.Empty((await RunAsync(part, DeclineDirectory)).Warnings);
 
     [Theory, MemberData(nameof(WithFallback))]
     public async Task A_silo_with_a_fallback_works_and_warns(string part) => (await RunAsync(part)).AssertWarned();
@@ -46,7 +46,8 @@ public sealed class MissingPartsTests : IDisposable
     [Theory, MemberData(nameof(OfTimers))]
     public async Task A_directory_refuses_unless_its_lease_is_off(string part)
     {
-        await AssertRefusesAsync(part, silo => silo.AddRaftGrainDirectory("raft"));
+        await AssertRefusesAsync(part, _ => { });
+        await AssertRefusesAsync(part, silo => DeclineDirectory(silo.AddRaftGrainDirectory("raft")));
         await RunAsync(part, silo =>
             silo.AddRaftGrainDirectory("raft").AddRaftReplication(options => options.ActivationLease = TimeSpan.Zero));
     }
@@ -117,6 +118,8 @@ public sealed class MissingPartsTests : IDisposable
     [Fact]
     public void The_public_class_of_the_ADO_NET_provider_is_recognized_by_its_name() =>
         Assert.True(SharedRows.AreCommonIn((IGrainStorage)RuntimeHelpers.GetUninitializedObject(typeof(AdoNetGrainStorage))));
+
+    private static void DeclineDirectory(ISiloBuilder silo) => silo.UseRaftClustering(options => options.UseRaftDirectory = false);
 
     private static IEnumerable<string> NamesOf(params Type[] owners) =>
         InternalPartsTests.PartsOf(owners).Select(part => part.Name);
