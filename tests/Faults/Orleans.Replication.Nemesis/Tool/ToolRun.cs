@@ -10,7 +10,7 @@ namespace Orleans.Replication.Nemesis.Tool;
 internal sealed record ToolRun(int ExitCode, string Output, string Errors)
 {
     /// <summary>The tool in its own build output: beside this program lie only the parts that it does not share with a web server.</summary>
-    private static readonly string Program = Path.Combine(
+    public static readonly string Program = Path.Combine(
         AppContext.BaseDirectory, "../../../../../..", "src", "Orleans.Replication.Cli", "bin",
         new DirectoryInfo(AppContext.BaseDirectory).Parent!.Name, new DirectoryInfo(AppContext.BaseDirectory).Name, "orleans-replication.dll");
 

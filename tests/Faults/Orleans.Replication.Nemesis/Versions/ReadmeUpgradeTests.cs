@@ -82,7 +82,9 @@ public sealed class ReadmeUpgradeTests(ITestOutputHelper output) : IAsyncDisposa
         $"Orleans:Replication:AdminToken={AdminToken}",
         $"Orleans:Replication:DataDirectory={PathOf($"silo{number}")}",
 
-        // An election on a busy machine must not fail a write.
+        // A busy machine must not fail a write.
+        "Orleans:Replication:ProposalTimeout=25s",
+        "Orleans:Replication:ReadTimeout=25s",
         "Orleans:Replication:MinElectionTimeout=2s",
         "Orleans:Replication:MaxElectionTimeout=3s");
 
@@ -122,7 +124,7 @@ public sealed class ReadmeUpgradeTests(ITestOutputHelper output) : IAsyncDisposa
     }
 
     private Task<string> RunToolAsync(string command) => RunAsync(
-        "dotnet", Path.Combine(AppContext.BaseDirectory, "orleans-replication.dll"), command, "--at", $"127.0.0.1:{_ports[0][0]}");
+        "dotnet", Tool.ToolRun.Program, command, "--at", $"127.0.0.1:{_ports[0][0]}");
 
     /// <returns>All that the program has written.</returns>
     private static async Task<string> RunAsync(string program, params string[] arguments)
