@@ -5,8 +5,12 @@ namespace Orleans.Replication;
 /// <summary>Records the present content of an object.</summary>
 internal interface IValueRecorder
 {
-    /// <returns>A function that returns an object with that content; null if this recorder cannot serialize it.</returns>
-    Func<T>? TryRecord<T>(T value);
+    /// <returns>Null if this recorder cannot serialize the object.</returns>
+    byte[]? TryRecord<T>(T value);
+
+    /// <summary>Returns an object with the recorded content. That is the original object, if it has not changed.</summary>
+    /// <returns>False if this recorder cannot read the record, for example because its host has been disposed.</returns>
+    bool TryRestore<T>(T original, byte[] record, out T value);
 }
 
 /// <summary>
@@ -37,14 +41,29 @@ internal static class StepValues
     {
         if (value is null or string || !RuntimeHelpers.IsReferenceOrContainsReferences<T>())
             return () => value;
-        foreach (var reference in _recorders)
+        foreach (var recorder in FindAll())
         {
-            if (reference.TryGetTarget(out var recorder) && recorder.TryRecord(value) is { } recorded)
-                return recorded;
+            if (recorder.TryRecord(value) is { } record)
+                return () => Restore(value, record, recorder);
         }
 
         return () => value;
     }
+
+    /// <summary>The host that has made the record may be gone, because it need not be the one that commits.</summary>
+    private static T Restore<T>(T original, byte[] record, IValueRecorder first)
+    {
+        foreach (var recorder in FindAll().Prepend(first))
+        {
+            if (recorder.TryRestore(original, record, out var value))
+                return value;
+        }
+
+        throw new ArgumentException($"A step of the transaction has a {typeof(T)} that cannot be read again. Nothing was written.");
+    }
+
+    private static IEnumerable<IValueRecorder> FindAll() =>
+        _recorders.Select(reference => reference.TryGetTarget(out var recorder) ? recorder : null).OfType<IValueRecorder>();
 
     private static IEnumerable<WeakReference<IValueRecorder>> Without(IValueRecorder recorder) =>
         _recorders.Where(reference => reference.TryGetTarget(out var other) && other != recorder);

@@ -23,13 +23,21 @@ internal sealed class ValueRecorder : IValueRecorder, IHostedService, IDisposabl
     private Serializer Serializer => field ??= _services.GetRequiredService<Serializer>();
 
     /// <remarks>An unchanged object is returned itself. So the checks of a write still see the members that are not stored.</remarks>
-    public Func<T>? TryRecord<T>(T value)
+    public bool TryRestore<T>(T original, byte[] record, out T value)
     {
-        if (TrySerialize(value) is not { } bytes)
-            return null;
-        return () => TrySerialize(value) is { } now && now.AsSpan().SequenceEqual(bytes)
-            ? value
-            : BinaryDecoder.Decode<T>(Serializer.SessionPool, bytes)!;
+        value = original;
+        if (TryRecord(original) is { } now && now.AsSpan().SequenceEqual(record))
+            return true;
+        try
+        {
+            value = BinaryDecoder.Decode<T>(Serializer.SessionPool, record)!;
+            return true;
+        }
+        catch (Exception error) when (error is ObjectDisposedException or SerializerException or TypeLoadException)
+        {
+            // This host is gone, or does not know a type.
+            return false;
+        }
     }
 
     public Task StartAsync(CancellationToken cancellationToken) => Task.CompletedTask;
@@ -38,7 +46,7 @@ internal sealed class ValueRecorder : IValueRecorder, IHostedService, IDisposabl
 
     public void Dispose() => StepValues.Remove(this);
 
-    private byte[]? TrySerialize<T>(T value)
+    public byte[]? TryRecord<T>(T value)
     {
         const string Kind = "A step";
         try
