@@ -61,9 +61,12 @@ public static class OrdinaryGrains
         facts.Note("through the wrapper", await cluster.Grain<ICartGrain>("1").Items());
 
         replaces = true;
-        await cluster.RestartAsync();
-        await cluster.Grain<ICartGrain>("1").Add("milk");
-        facts.Note("in the replacement", await cluster.Grain<ICartGrain>("1").Items());
+        await facts.Try("in the replacement", async () =>
+        {
+            await cluster.RestartAsync();
+            await cluster.Grain<ICartGrain>("1").Add("milk");
+            return await cluster.Grain<ICartGrain>("1").Items();
+        });
     }
 
     /// <summary>

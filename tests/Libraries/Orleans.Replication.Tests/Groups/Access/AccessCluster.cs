@@ -55,6 +55,9 @@ public sealed class AccessCluster : IAsyncLifetime
             .UseStaticClustering([.. Enumerable.Range(0, Silos.Count).Select(silo => new IPEndPoint(IPAddress.Loopback, Silos.GatewayPort(silo)))])
             .AddRaftReplication(options => options.AccessToken = Token)
             .AddRaftReplication(configure));
+
+        // The gateway gets the right token, also if the test gives the groups another one.
+        builder.Services.Configure<RaftGatewayListOptions>(options => options.AccessToken = Token);
         if (timeOfRequests is not null)
             builder.Services.AddSingleton(services => ActivatorUtilities.CreateInstance<AccessClient>(services, timeOfRequests));
         if (!notesMembers)
