@@ -53,7 +53,7 @@ internal sealed class SameDirectory(
         var toJoin = own == DefaultDirectory.Raft
             ? "To join now, keep the directory of the running silos: call UseRaftClustering(options => options.UseRaftDirectory = false), "
                 + "and do not call UseRaftGrainDirectoryAsDefault()."
-            : "To join now, call UseRaftGrainDirectoryAsDefault().";
+            : "To join now, remove UseRaftDirectory = false and your own default directory, or call UseRaftGrainDirectoryAsDefault().";
         return $"{difference} Grains would be active twice. To change the directory, stop all silos once, and then start them. {toJoin}";
     }
 

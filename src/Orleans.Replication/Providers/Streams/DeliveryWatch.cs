@@ -103,7 +103,7 @@ internal sealed partial class DeliveryWatch(EventLogs logs, DeliveryStatus statu
             // In steps, because each new text is logged.
             var percent = (int)((logs.Options.MaxQueueBytes - backlog.Bytes - 1) * 10.0 / logs.Options.MaxQueueBytes) * 10;
             text += $"{(percent > 0 ? $"More than {percent}" : "Less than 10")} % of its queue of "
-                + $"{logs.Options.MaxQueueBytes >> 10} KiB is left, and then publishing is refused. ";
+                + $"{logs.Options.MaxQueueBytes >> 10} KiB is free. Publishing is refused when it is full. ";
         }
 
         return text + "The log has the cause. Correct it, or skip the event: "

@@ -32,9 +32,9 @@ internal sealed class RaftGatewayListOptionsValidator(IOptions<RaftGatewayListOp
         if (seeds.Names is [var name, ..] && string.IsNullOrEmpty(value.AccessToken))
         {
             throw Invalid(
-                nameof(value.AccessToken),
+                nameof(value.GatewayToken),
                 $"is missing, so the client cannot check who answers at {SiloSeeds.Show(name)}. "
-                + "To call grains, write the GatewayToken of the silos in Orleans:Replication:GatewayToken instead. "
+                + "Write the GatewayToken of the silos in Orleans:Replication:GatewayToken. "
                 + "Only a client that calls AddRaftReplication needs their AccessToken, which opens all data. "
                 + "Or write the seed with its peer id: /ip4/10.0.0.1/tcp/4001/p2p/12D3KooW…");
         }

@@ -51,7 +51,7 @@ public sealed class GatewayOptionsTests
 
     [Theory]
     [InlineData(null, "RaftGatewayListOptions.Seeds is empty. Add at least one silo. Write a host with its port")]
-    [InlineData("/ip4/10.0.0.1/tcp/4001", "AccessToken is missing, so the client cannot check who answers at 10.0.0.1:4001")]
+    [InlineData("/ip4/10.0.0.1/tcp/4001", "GatewayToken is missing, so the client cannot check who answers at 10.0.0.1:4001")]
     [InlineData("10.0.0.1", "RaftGatewayListOptions.Seeds cannot be read")]
     [InlineData("/p2p/12D3KooWNbzK1jjyQKGrN42tiQ7xjidK7GwNj9BzVPk6T7DWBiTD", "RaftGatewayListOptions.Seeds cannot be read")]
     public void Invalid_seeds_are_refused_with_the_correct_form(string? seed, string said)
