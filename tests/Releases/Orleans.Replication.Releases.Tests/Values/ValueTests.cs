@@ -192,7 +192,10 @@ public sealed class ValueTests(ValuesSilo shared)
         await _silo.SucceedAsync(
             "import", _silo.Save(Line("whole1", name, Whole), Line("whole2", name, Whole), Line("whole3", name, Nulls)));
         await _silo.FailAsync(2, "Count", "state", "put", _silo.Save(Line("whole4", name, """{"Count":null}""")));
-        await _silo.FailAsync(2, "2.5", "state", "put", _silo.Save(Line("whole4", name, """{"Count":1.0,"Limit":2.5}""")));
+
+        // The error of a grain's JSON reader names the member, and leaves the value out.
+        var cause = name == "json" ? "The member is 'Limit'" : "2.5";
+        await _silo.FailAsync(2, cause, "state", "put", _silo.Save(Line("whole4", name, """{"Count":1.0,"Limit":2.5}""")));
         await _silo.SucceedAsync("state", "put", _silo.Save(Line("whole4", name, Whole)));
 
         foreach (var key in (string[])["whole1", "whole2", "whole4"])
