@@ -74,7 +74,8 @@ await host.RunAsync();
 void Configure(ISiloBuilder silo) => silo
     .Configure<ClusterOptions>(cluster => (cluster.ClusterId, cluster.ServiceId) = ("nemesis", "nemesis"))
     .ConfigureEndpoints(IPAddress.Parse(settings["address"] ?? "127.0.0.1"), Number("silo-port"), Number("gateway-port"))
-    .UseRaftClustering()
+    // The job 'storage' also runs beside silos of the last release, which have Orleans' directory.
+    .UseRaftClustering(clustering => clustering.UseRaftDirectory = settings["job"] != "storage")
     .AddRaftGrainStorageAsDefault(storage => storage.Group = settings["storage"] ?? storage.Group)
     .AddRaftGrainDirectory(ProviderCalls.Directory)
     .AddRaftLogConsistencyProviderAsDefault()
