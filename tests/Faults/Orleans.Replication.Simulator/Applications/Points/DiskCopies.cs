@@ -53,7 +53,12 @@ internal sealed class DiskCopies(ApplicationWorld world, PointStore store)
         Directory.CreateDirectory(to);
         foreach (var file in Directory.GetFiles(from).Where(file => Path.GetFileName(file) is not ("lock" or "LOCK")))
             File.Copy(file, Path.Combine(to, Path.GetFileName(file)));
+
+        // A running verification of a backup locks the files in its scratch folder.
         foreach (var folder in Directory.GetDirectories(from))
-            Copy(folder, Path.Combine(to, Path.GetFileName(folder)));
+        {
+            if (!Path.GetFileName(folder).StartsWith("verify-", StringComparison.Ordinal))
+                Copy(folder, Path.Combine(to, Path.GetFileName(folder)));
+        }
     }
 }
