@@ -97,8 +97,9 @@ internal static class ProviderOptions
         services.AddTransient<IPostConfigureOptions<TOptions>, DefaultStorageProviderSerializerOptionsConfigurator<TOptions>>();
         InternalParts.AddTo(services);
         services.TryAddSingleton<JsonAdvice>();
-        services.AddOptions<TOptions>(name).PostConfigure<InternalParts, JsonAdvice>((options, parts, advice) =>
-            options.GrainStorageSerializer = JsonContracts.AddTo(options.GrainStorageSerializer, parts, advice));
+        JsonRise.AddTo(services);
+        services.AddOptions<TOptions>(name).PostConfigure<InternalParts, JsonAdvice, JsonForms>((options, parts, advice, forms) =>
+            options.GrainStorageSerializer = JsonContracts.AddTo(options.GrainStorageSerializer, parts, advice, forms));
         services.TryAddKeyedSingleton(DataNames.Of(dataKind, name), (provider, _) =>
         {
             var serializer = provider.GetRequiredService<IOptionsMonitor<TOptions>>().Get(name).GrainStorageSerializer;
@@ -108,7 +109,10 @@ internal static class ProviderOptions
                 WriteChecks.Create(provider),
                 provider.GetRequiredService<RenamedTypes>(),
                 usesStreams: dataKind == DataNames.Storage,
-                StorageSerializers.FindJson(provider.GetRequiredService<InternalParts>(), serializer));
+                StorageSerializers.FindJson(provider.GetRequiredService<InternalParts>(), serializer))
+            {
+                Forms = provider.GetRequiredService<JsonForms>(),
+            };
         });
     }
 

@@ -1,6 +1,7 @@
 using System.Text;
 using Google.Protobuf;
 using Orleans.Replication.Cluster.Messages;
+using Orleans.Replication.Serialization.Json;
 
 namespace Orleans.Replication.Data;
 
@@ -60,6 +61,13 @@ internal sealed class MemberMerge(IReadOnlyList<MemberNames> paths, ValueFormat 
         return text.Length <= MaxShownBytes ? ByteString.CopyFrom(text.Span) : ByteString.CopyFrom($"\"({text.Length} bytes)\"", Encoding.UTF8);
     }
 
+    /// <summary>A member may need the mark of its object, for example to be read as null.</summary>
+    private static StoredJson WithMark(StoredJson merged, MemberNames path, StoredJson good)
+    {
+        string[] mark = [.. path.Names.SkipLast(1), ExactMark.Name];
+        return good.TextOf(mark).IsEmpty || good.Tree.Find(mark) is not null ? merged : merged.With(mark, good);
+    }
+
     /// <returns>Null if no member goes back.</returns>
     private StoredJson? Merge(StoredJson good, StoredJson bad, StoredJson present)
     {
@@ -81,7 +89,7 @@ internal sealed class MemberMerge(IReadOnlyList<MemberNames> paths, ValueFormat 
             if ((good.FindObstacle(path.Names) ?? merged.FindObstacle(path.Names)) is { } obstacle)
                 LeaveAlone(obstacle);
             else
-                merged = merged.With(path.Names, good);
+                merged = WithMark(merged.With(path.Names, good), path, good);
         }
 
         return merged == present || Result.Problem.Length > 0 ? null : merged;

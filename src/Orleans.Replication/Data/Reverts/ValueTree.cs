@@ -1,6 +1,7 @@
 using System.IO.Hashing;
 using System.Runtime.InteropServices;
 using System.Text.Json;
+using Orleans.Replication.Serialization.Json;
 
 namespace Orleans.Replication.Data;
 
@@ -16,8 +17,8 @@ internal enum ValueShape
 }
 
 /// <summary>
-/// A JSON value as its grain sees it: without the <c>$id</c>, <c>$type</c>, <c>$values</c> and <c>$ref</c> of Orleans' serializer.
-/// An object with several references is one node. There are no cycles.
+/// A JSON value as its grain sees it: without the <c>$id</c>, <c>$type</c>, <c>$values</c> and <c>$ref</c> of Orleans' serializer,
+/// and without the <see cref="ExactMark"/>. An object with several references is one node. There are no cycles.
 /// </summary>
 internal sealed class ValueTree
 {
@@ -117,7 +118,7 @@ internal sealed class ValueTree
                     id = member.Value.GetString();
                 else if (mayBeMetadata && type is null && member.NameEquals("$type"u8))
                     type = member.Value.GetString();
-                else
+                else if (member.Value.ValueKind != JsonValueKind.True || !member.NameEquals(ExactMark.Name))
                     members[member.Name] = member.Value;
             }
 

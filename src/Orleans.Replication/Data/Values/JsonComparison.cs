@@ -3,6 +3,7 @@ using System.IO.Hashing;
 using System.Runtime.InteropServices;
 using System.Text.Json;
 using System.Text.RegularExpressions;
+using Orleans.Replication.Serialization.Json;
 
 namespace Orleans.Replication.Data;
 
@@ -145,6 +146,8 @@ internal static partial class JsonComparison
         foreach (var member in given.EnumerateObject().SkipWhile(IsMetadata))
         {
             var name = member.Name;
+            if (name == ExactMark.Name && !exact.ContainsKey(name))
+                continue;
             var (keptName, other) = exact.TryGetValue(name, out var same) ? same : similar.GetValueOrDefault(name, (name, default));
 
             // After other members, metadata becomes a key of a dictionary, or is skipped.

@@ -42,6 +42,24 @@ internal sealed partial class ContractComparison
             CompareByPlace(former, now, path);
         else
             CompareByName(former, now, path);
+        CompareIdMembers(former, now, path);
+    }
+
+    /// <summary>Earlier records do not give their values to these members. So none of them is the successor of another kind.</summary>
+    private void CompareIdMembers(TypeContract former, TypeContract now, MemberPath path)
+    {
+        var read = now.IdMembers.Concat(now.Members.Where(member => !member.Type.IsComputed)).ToList();
+        foreach (var stored in former.IdMembers)
+        {
+            if (FindByName(read, stored.Name) is { } member)
+                Compare(stored.Type, member.Type, path.To(member.Name), isNamed: false);
+            else
+                Vanish(stored, now, path);
+        }
+
+        // Release 0.8.0 has listed none of them, so they only look new.
+        foreach (var member in now.IdMembers.Where(member => FindByName(former.IdMembers, member.Name) is null && _formerSet.HasIdMembers))
+            Gain(member, retired: null, now, path);
     }
 
     private void CompareByPlace(TypeContract former, TypeContract now, MemberPath path)

@@ -12,6 +12,9 @@ internal sealed record DeclaredContract(ContractSet Build, StateContract State, 
 
     public long Hash { get; } = Build.HashOf(State);
 
+    /// <inheritdoc cref="ContractSet.WholeHashOf"/>
+    public long WholeHash { get; } = Build.WholeHashOf(State);
+
     /// <summary>The serializer of its provider, if no contract can describe what that stores; otherwise null.</summary>
     public Type? OtherSerializer { get; init; }
 
@@ -65,15 +68,19 @@ internal static class ContractRules
     /// <summary>A build that has served has no new break: a rollback and a restart must always work.</summary>
     public static bool HasServed(NotedContract? noted, long hash) => noted?.Served.Contains(hash) == true;
 
+    /// <summary>Also tells builds apart that differ only in their <see cref="TypeContract.IdMembers"/>, once some are noted.</summary>
+    public static bool HasServed(NotedContract? noted, DeclaredContract own) =>
+        HasServed(noted, own.WholeHash) || (HasServed(noted, own.Hash) && noted!.Unpack() is not { HasIdMembers: true });
+
     public static ContractVerdict Judge(DeclaredContract own, NotedContract? noted, IEnumerable<string> permits)
     {
         var contract = own.Build.Only(own.State);
         var isCurrent = noted?.Current == own.Hash;
         if (noted?.Unpack(contract) is not { } former || former.States.GetValueOrDefault(own.Address) is not { } formerState)
             return new(own, noted, Break: null, isCurrent ? null : contract);
-        if (isCurrent)
+        if (isCurrent && former.HasIdMembers == contract.HasIdMembers && noted.Served.TakeLast(2).Contains(own.WholeHash))
             return new(own, noted, Break: null, former.WithMarksOf(contract));
-        var hasServed = HasServed(noted, own.Hash);
+        var hasServed = HasServed(noted, own);
         var retired = new Retirements { IsRollback = hasServed };
         var found = ContractComparison.Compare(former, formerState, contract, own.State, retired);
         var isOpen = found.Breaks.Count > 0 && !hasServed && !permits.Contains(own.Permit);
@@ -111,7 +118,8 @@ internal static class ContractRules
         var inherited = HasServed(noted, own.Hash) || permits.Contains(own.Permit) ? null : noted?.Break;
         var added = verdict.Break ?? (inherited is null ? null : inherited with { Build = own.Hash });
         var breaks = (noted?.Breaks ?? []).Concat(added is null ? [] : [added]).Where(open => !permits.Contains(open.Permit));
-        var served = (noted?.Served ?? []).Where(hash => hash != own.Hash).Append(own.Hash);
+        long[] hashes = [own.WholeHash, own.Hash];
+        var served = (noted?.Served ?? []).Except(hashes).Concat(hashes.Distinct());
         var packed = merged is null ? noted!.Packed : NotedContract.Pack(merged);
         var fits = merged is null || packed.Length <= maxPackedBytes;
         return new([.. served.TakeLast(MaxServed)], [.. breaks.TakeLast(MaxBreaks)], fits ? packed : default);

@@ -91,6 +91,9 @@ internal sealed record TypeContract(string Format, TypeKind Kind, StoredType Typ
 
     public List<MemberContract> Members { get; init; } = [];
 
+    /// <summary>The members that JSON reads only from cluster version 9 on (<see cref="Json.IdMembers"/>). They are remarks.</summary>
+    public List<MemberContract> IdMembers { get; init; } = [];
+
     /// <summary>All known subclasses that are not abstract, at any depth.</summary>
     public List<StoredType> Subclasses { get; init; } = [];
 
@@ -122,7 +125,10 @@ internal sealed record TypeContract(string Format, TypeKind Kind, StoredType Typ
     public IEnumerable<MemberContract> LiveMembers => Members.Where(member => !member.IsRetired);
 
     /// <summary>The types that a value of this one can contain or name.</summary>
-    public IEnumerable<StoredType> Contents => Members.Select(member => member.Type)
+    public IEnumerable<StoredType> Contents => HashedContents.Concat(IdMembers.SelectMany(member => member.Type.Parts));
+
+    /// <summary>The <see cref="Contents"/> without those of the <see cref="IdMembers"/>.</summary>
+    public IEnumerable<StoredType> HashedContents => Members.Select(member => member.Type)
         .Concat(Subclasses).Concat(RetiredSubclasses).Concat(Type.Arguments).SelectMany(type => type.Parts);
 
     /// <summary>The rule of <see cref="TypeNames.RenamedTypes"/>: true if a name in a JSON record leads to this class.</summary>
@@ -165,6 +171,8 @@ internal sealed class ContractSet
     public bool HasMarks { get; set; }
 
     public IEnumerable<TypeContract> Types => _types.Values.Select(entry => entry.Contract);
+
+    public bool HasIdMembers => Types.Any(type => type.IdMembers.Count > 0);
 
     /// <returns>False if the set has that type already.</returns>
     public bool TryAdd(TypeContract type) => _types.TryAdd((type.Format, type.Type.Text), new(type));
@@ -241,29 +249,41 @@ internal sealed class ContractSet
     /// Identifies the contract of a state. Clusters and data folders store it, so that a build which has served is
     /// recognized: do not change it for a contract that has the same text.
     /// </summary>
-    public long HashOf(StateContract state)
-    {
-        // A sum does not depend on the order, and states share the hashes of their common classes.
-        var sum = Hash(ContractText.Write(state));
-        foreach (var entry in Reach(state.Format, state.Type))
-            sum = unchecked(sum + (entry.Hash ??= Hash(ContractText.WithoutRemarks(ContractText.Write(entry.Contract)))));
-        return sum;
+    public long HashOf(StateContract state) => HashOf(state, withIdMembers: false);
 
-        static long Hash(string text) => unchecked((long)XxHash64.HashToUInt64(Encoding.UTF8.GetBytes(text)));
-    }
+    /// <summary>The hash with the <see cref="TypeContract.IdMembers"/>. Without any, it is the usual one.</summary>
+    public long WholeHashOf(StateContract state) => HashOf(state, withIdMembers: true);
 
     /// <summary>Returns the value of <c>CatalogChanges</c> that accepts a break by one contract.</summary>
     public static string PermitOf(StateAddress state, long hash) => string.Create(
         CultureInfo.InvariantCulture,
         $"{CatalogConflict.AsListItem($"contract/{DataNames.Of(state.GrainType, state.StateName)}")}@{hash:x16}");
 
-    private HashSet<Entry> Reach(string format, StoredType root)
+    private long HashOf(StateContract state, bool withIdMembers)
+    {
+        // A sum does not depend on the order, and states share the hashes of their common classes.
+        var sum = Hash(ContractText.Write(state));
+        foreach (var entry in Reach(state.Format, state.Type, withIdMembers))
+        {
+            sum = unchecked(sum + (entry.Hash ??= Hash(ContractText.WithoutRemarks(ContractText.Write(entry.Contract)))));
+            foreach (var member in withIdMembers ? entry.Contract.IdMembers : [])
+                sum = unchecked(sum + Hash($"{entry.Contract.Type} {ContractText.RemarkOf(member)}"));
+        }
+
+        return sum;
+
+        static long Hash(string text) => unchecked((long)XxHash64.HashToUInt64(Encoding.UTF8.GetBytes(text)));
+    }
+
+    private HashSet<Entry> Reach(string format, StoredType root, bool withIdMembers = true)
     {
         var found = EntriesOf(format, root.Parts).ToHashSet();
         var waiting = new Stack<Entry>(found);
         while (waiting.TryPop(out var entry))
         {
-            foreach (var inner in ContentsOf(entry))
+            var contract = entry.Contract;
+            var contents = withIdMembers || contract.IdMembers is [] ? ContentsOf(entry) : EntriesOf(format, contract.HashedContents);
+            foreach (var inner in contents)
             {
                 if (found.Add(inner))
                     waiting.Push(inner);

@@ -20,6 +20,7 @@ internal static partial class ContractText
     private const string Retired = "retired";
     private const string Required = "required";
     private const string Remark = "#+";
+    private const string IdMember = "id-member";
 
     /// <summary>See <see cref="ContractSet.HasMarks"/>.</summary>
     private const string WithMarks = "with-marks";
@@ -51,6 +52,10 @@ internal static partial class ContractText
     }
 
     public static string Write(TypeContract type) => Written.GetValue(type, WriteLines);
+
+    /// <summary>Returns the remark of one of the <see cref="TypeContract.IdMembers"/>.</summary>
+    public static string RemarkOf(MemberContract member) =>
+        $"{IdMember} {Escape(member.Name)} {member.Type}{(member.IsObsolete ? " obsolete" : "")}";
 
     /// <summary>Returns a text as release 0.7.0 writes it.</summary>
     public static string WithoutRemarks(string text) => text.Contains(Remark, StringComparison.Ordinal) ? Remarks().Replace(text, "") : text;
@@ -122,6 +127,7 @@ internal static partial class ContractText
     private static IEnumerable<string> RemarksOf(TypeContract type) =>
     [
         .. type.Members.Where(member => member is { IsObsolete: true, IsRetired: false }).Select(one => $"obsolete {Escape(one.Name)}"),
+        .. type.IdMembers.Select(RemarkOf),
         .. type.RetiredSubclasses.Select(subclass => $"{Retired} subclass {subclass}"),
         .. type.RetiredByName.Select(value => $"{Retired} named-{LineOf(value)}"),
     ];
@@ -237,6 +243,9 @@ internal static partial class ContractText
             case ["obsolete", var name]:
                 if (type.Members.FindIndex(member => !member.IsRetired && member.Name == Plain(name)) is >= 0 and var at)
                     type.Members[at] = type.Members[at] with { IsObsolete = true };
+                break;
+            case [IdMember, var name, var stored, .. var rest]:
+                type.IdMembers.Add(new(Plain(name), StoredType.Parse(stored)) { IsObsolete = rest is ["obsolete", ..] });
                 break;
             case [Retired, "subclass", var subclass]:
                 type.RetiredSubclasses.Add(StoredType.Parse(subclass));

@@ -25,6 +25,8 @@ internal sealed class JsonContractReader(string format, JsonSerializerSettings s
 
     private IContractResolver Resolver => _ownResolver ?? _probe.Contracts;
 
+    private IdMembers.Resolver WithIdMembers => field ??= new(_probe);
+
     /// <summary>True if settings store each class as Orleans' own do. Such providers share the contracts of their classes.</summary>
     public static bool IsUsual(JsonSerializerSettings settings) =>
         settings.TypeNameHandling == TypeNameHandling.All && ResolverOf(settings) is null && ConvertersOf(settings) is [];
@@ -60,6 +62,9 @@ internal sealed class JsonContractReader(string format, JsonSerializerSettings s
                 IsObsolete = JsonMember.FindDeclared(property) is { } member && MemberNames.IsObsolete(member),
             });
         }
+
+        if (_ownResolver is null && items is null && IdMembers.MayBeIn(type))
+            AddIdMembers(type, contract);
     }
 
     private static IContractResolver? ResolverOf(JsonSerializerSettings settings) =>
@@ -78,6 +83,21 @@ internal sealed class JsonContractReader(string format, JsonSerializerSettings s
             return true;
         return !type.Name.StartsWith("ReadOnly", StringComparison.Ordinal) && Array.Exists(
             type.GetInterfaces(), one => one.IsGenericType && one.GetGenericTypeDefinition() == typeof(ICollection<>));
+    }
+
+    private void AddIdMembers(Type type, TypeContract contract)
+    {
+        foreach (var member in JsonMember.Of((JsonObjectContract)WithIdMembers.ResolveContract(type)))
+        {
+            var property = member.Property;
+            var isListed = contract.Members.Exists(one => one.Name == property.PropertyName && !one.Type.IsComputed);
+            if (isListed || !IdMembers.Contains(property) || !_probe.CanSet(member))
+                continue;
+            contract.IdMembers.Add(new(property.PropertyName!, TypeOf(member.Type, property.Converter, property.ItemConverter))
+            {
+                IsObsolete = MemberNames.IsObsolete(member.Declared),
+            });
+        }
     }
 
     /// <summary>False for a getter whose value JSON writes, but neither sets nor fills.</summary>

@@ -51,7 +51,8 @@ internal sealed partial class JsonAdvice(ILoggerFactory loggers)
 
     /// <summary>Finds what JSON does with the initial value of a member.</summary>
     /// <param name="inner">The contract of that value, if it is filled member by member.</param>
-    public void ReviewInitial(JsonMember member, object? initial, JsonObjectContract? inner, bool isShared)
+    /// <param name="isCleared">True if a collection in this member gets only its stored items.</param>
+    public void ReviewInitial(JsonMember member, object? initial, JsonObjectContract? inner, bool isShared, bool isCleared)
     {
         var isCollection = initial is not null && JsonProbe.IsFillable(initial);
         var hasItems = isCollection && JsonProbe.HasItems(initial!);
@@ -60,6 +61,8 @@ internal sealed partial class JsonAdvice(ILoggerFactory loggers)
             : isShared || JsonMember.Of(inner).Any(part => part.IsParameter && !part.Property.Writable);
         if (member.Property.Writable && isReplaced)
             NeedsContracts(member, "ObjectCreationHandling = ObjectCreationHandling.Replace");
+        else if (hasItems && !isShared && isCleared)
+            WarnOfMoveOut(member.Declared, "would get its initial items again. Start it empty, and add them when you create the state.");
         else if (hasItems && !isShared)
             KeepsInitialItems(member);
         else if (member is { Property.Writable: false, IsParameter: false } && (isReplaced || (inner is null && !isCollection)))
@@ -81,6 +84,31 @@ internal sealed partial class JsonAdvice(ILoggerFactory loggers)
             problem += " Leave it as it is if your code computes it, or if it starts as an empty List, HashSet or Dictionary.";
         if (IsMovingOut)
             Log(member.Declared, problem, topic: settings);
+    }
+
+    /// <summary>Names a member that the forms of cluster version 9 keep, and that Orleans' own reader would lose.</summary>
+    public void ReviewMoveOut(JsonMember member)
+    {
+        if (IdMembers.Contains(member.Property))
+        {
+            WarnOfMoveOut(member.Declared, "would not be read. Give it [JsonProperty], and a setter if it is a property. "
+                + "Leave it as it is if it is a public getter of a List, HashSet or Dictionary that starts empty.");
+        }
+        else if (member is { HasPrivateSetter: true, IsParameter: false, Property.Writable: true })
+        {
+            NeedsContracts(member, "");
+        }
+
+        if (member.HoldsValue && StackOrder.IsStack(member.Type) && member.Property.Converter is null or StackOrder)
+            WarnOfMoveOut(member.Declared, "would be reversed by each save. Use a list.");
+    }
+
+    /// <summary>Orleans' own reader does not know the <see cref="ExactMark"/>, and some classes do not skip unknown names.</summary>
+    public void ReviewMark(JsonObjectContract marked, JsonSerializerSettings given)
+    {
+        var isStrict = (marked.MissingMemberHandling ?? given.MissingMemberHandling) == MissingMemberHandling.Error;
+        if (IsMovingOut && (isStrict || marked.ExtensionDataSetter is not null) && _logged.TryAdd((marked.CreatedType, "", null), true))
+            LogMember(marked.CreatedType, ExactMark.Name, "is unknown after the migration out. Declare a bool with that JSON name.");
     }
 
     /// <summary>Finds the members that need no initial value to get lost.</summary>
@@ -121,6 +149,12 @@ internal sealed partial class JsonAdvice(ILoggerFactory loggers)
             : getter.Type.IsAssignableFrom(list.FieldType);
         return isLikely && list.FieldType is { IsValueType: false, IsArray: false } && list.FieldType != typeof(string)
             && getter.ValueIn(blank) is { } shown and not Array && ReferenceEquals(shown, list.GetValue(blank));
+    }
+
+    private void WarnOfMoveOut(MemberInfo member, string problem)
+    {
+        if (IsMovingOut)
+            Log(member, $"can be misread after the migration out: it {problem}", topic: problem);
     }
 
     /// <param name="topic">A member gets one warning for each topic.</param>

@@ -24,25 +24,27 @@ internal sealed class JsonContracts : DefaultContractResolver
     [ThreadStatic]
     private static bool _ignoresDefaults;
 
-    /// <summary>It has as many as there have been reads at the same time.</summary>
-    private readonly ConcurrentQueue<ReadingContracts> _idle = [];
-
     private readonly SharedObjects _shared = new();
     private readonly JsonSerializerSettings _given;
     private readonly JsonInternals _internals;
     private readonly JsonAdvice _advice;
-    private readonly JsonProbe _probe;
-    private readonly WritingContracts _writing;
+    private readonly JsonForms? _forms;
+    private readonly Form _former;
+    private readonly Form _whole;
     private Tuple<Delegate, IContractResolver?>? _defaults;
 
-    private JsonContracts(JsonSerializerSettings given, JsonInternals internals, JsonAdvice advice)
+    private JsonContracts(JsonSerializerSettings given, JsonInternals internals, JsonAdvice advice, JsonForms? forms)
     {
         _given = given;
         _internals = internals;
         _advice = advice;
-        _probe = new(given);
-        _writing = new(_probe, new(_probe, _shared, advice), advice, TakeOverReads);
+        _forms = forms;
+        _former = CreateForm(new(given));
+        _whole = CreateForm(new(given) { StoresAll = true });
     }
+
+    /// <summary>The contracts that may have written a record. Most records do not show which of them it was.</summary>
+    public IContractResolver[] Writers => StoresAll ? [_whole.Writing, _former.Writing] : [_former.Writing];
 
     /// <summary>The application's handler of errors. A serializer does not show it.</summary>
     public EventHandler<Newtonsoft.Json.Serialization.ErrorEventArgs>? ErrorHandler =>
@@ -50,12 +52,16 @@ internal sealed class JsonContracts : DefaultContractResolver
 
     public Func<IReferenceResolver?>? ReferenceProvider => _given.ReferenceResolverProvider;
 
+    private bool StoresAll => _forms is { StoresAll: true };
+
     private IContractResolver? Own => OwnOf(_given) ?? FindDefault();
 
     /// <summary>Returns a copy of Orleans' JSON serializer with these contracts. Returns any other one as it is.</summary>
-    public static IGrainStorageSerializer AddTo(IGrainStorageSerializer serializer, InternalParts parts, JsonAdvice advice)
+    /// <param name="forms">Null to write only the forms before cluster version 9.</param>
+    public static IGrainStorageSerializer AddTo(
+        IGrainStorageSerializer serializer, InternalParts parts, JsonAdvice advice, JsonForms? forms = null)
     {
-        if (StorageSerializers.FindJson(parts, serializer) is not { } given || Create(given, parts, advice) is not { } contracts)
+        if (StorageSerializers.FindJson(parts, serializer) is not { } given || Create(given, parts, advice, forms) is not { } contracts)
             return serializer;
 
         // The list is shared, because an application may add a converter after the start.
@@ -65,10 +71,10 @@ internal sealed class JsonContracts : DefaultContractResolver
     }
 
     /// <returns>Null if the settings have a resolver already.</returns>
-    public static JsonContracts? Create(JsonSerializerSettings given, InternalParts parts, JsonAdvice advice)
+    public static JsonContracts? Create(JsonSerializerSettings given, InternalParts parts, JsonAdvice advice, JsonForms? forms)
     {
         if ((given.ContractResolver ?? JsonConvert.DefaultSettings?.Invoke()?.ContractResolver) is not { } own)
-            return new(given, new(parts), advice);
+            return new(given, new(parts), advice, forms);
         if (own is not JsonContracts && given.DefaultValueHandling == DefaultValueHandling.Ignore)
             advice.OwnResolver(own.GetType());
         return null;
@@ -110,32 +116,36 @@ internal sealed class JsonContracts : DefaultContractResolver
         return true;
     }
 
-    public override JsonContract ResolveContract(Type type) => (Own ?? _writing).ResolveContract(type);
+    public override JsonContract ResolveContract(Type type) => (Own ?? (StoresAll ? _whole : _former).Writing).ResolveContract(type);
 
     public JsonReading Read(JsonRecord record)
     {
-        var contracts = _idle.TryDequeue(out var idle) ? idle : new(_probe, _shared, _advice, _writing);
+        var form = record.IsMarked ? _whole : _former;
+        var contracts = form.Idle.TryDequeue(out var idle) ? idle : new(form.Probe, _shared, _advice, this);
         try
         {
-            return Read(record, contracts, MaxRewrites);
+            return Read(record, contracts, form.Probe, MaxRewrites);
         }
         finally
         {
-            _idle.Enqueue(contracts);
+            form.Idle.Enqueue(contracts);
         }
     }
 
-    private JsonReading Read(JsonRecord record, ReadingContracts contracts, int rewrites)
+    private Form CreateForm(JsonProbe probe) =>
+        new(probe, new(probe, new(probe, _shared, _advice), _advice, contract => TakeOverReads(contract, probe)));
+
+    private JsonReading Read(JsonRecord record, ReadingContracts contracts, JsonProbe probe, int rewrites)
     {
-        var reading = new JsonCorrection(record, contracts, _probe, _advice).Read();
-        if (SkippedObjects.Find(record, reading, _probe) is not { } skipped)
+        var reading = new JsonCorrection(record, contracts, probe, _advice).Read();
+        if (SkippedObjects.Find(record, reading, probe) is not { } skipped)
             return reading;
         using var marked = record.With(skipped.MarkReferences());
         var asked = contracts.Read(marked, reading.Turned, reading).LackingIds;
         using var whole = record.With(skipped.CopyTo(asked));
 
         // A converter that ignores ids leaves its references open after each rewrite, so their number has a limit.
-        return rewrites > 1 ? Read(whole, contracts, rewrites - 1) : new JsonCorrection(whole, contracts, _probe, _advice).Read();
+        return rewrites > 1 ? Read(whole, contracts, probe, rewrites - 1) : new JsonCorrection(whole, contracts, probe, _advice).Read();
     }
 
     private IContractResolver? FindDefault()
@@ -147,15 +157,16 @@ internal sealed class JsonContracts : DefaultContractResolver
         return known.Item2;
     }
 
-    private void TakeOverReads(JsonContract contract)
+    private void TakeOverReads(JsonContract contract, JsonProbe probe)
     {
         // Our own converters only prepare the serializer for the value inside.
         if (contract is not JsonContainerContract { InternalConverter: null }
             || contract.Converter?.GetType().Assembly == typeof(JsonContracts).Assembly)
             return;
         var own = contract.Converter ?? FindReadingConverter(contract.UnderlyingType);
+        var stacks = probe.StoresAll ? StackOrder.For(contract.UnderlyingType) : null;
         if (own is null)
-            _internals.SetLastConverter(contract, new RecordConverter(this, _shared, _internals, own: null));
+            _internals.SetLastConverter(contract, new RecordConverter(this, _shared, _internals, stacks));
         else if (JsonMember.IsOfApplication(own.GetType()))
             contract.Converter = new RecordConverter(this, _shared, _internals, own);
     }
@@ -166,4 +177,11 @@ internal sealed class JsonContracts : DefaultContractResolver
     /// </summary>
     private JsonConverter? FindReadingConverter(Type type) =>
         _given.Converters.FirstOrDefault(one => one.CanConvert(type)) is { CanWrite: false } found ? found : null;
+
+    /// <summary>The contracts for the records before cluster version 9, or for those from it on.</summary>
+    private sealed record Form(JsonProbe Probe, WritingContracts Writing)
+    {
+        /// <summary>It has as many as there have been reads at the same time.</summary>
+        public ConcurrentQueue<ReadingContracts> Idle { get; } = [];
+    }
 }

@@ -1,3 +1,4 @@
+using System.Collections;
 using System.Reflection;
 using System.Runtime.CompilerServices;
 using Newtonsoft.Json;
@@ -19,7 +20,7 @@ internal sealed record JsonMember(JsonObjectContract Owner, JsonProperty Propert
         UsesParameters(Owner) && Owner.CreatorParameters.GetClosestMatchProperty(Property.PropertyName!) is not null;
 
     /// <summary>True if it only holds a value: no code of the application runs when it is set.</summary>
-    public bool IsPlain => Declared is not PropertyInfo property
+    public bool IsPlain => Declared is not PropertyInfo property || IdMembers.IsSetThroughField(Property)
         || (property.SetMethod ?? property.GetMethod)!.IsDefined(typeof(CompilerGeneratedAttribute));
 
     /// <summary>False for a getter that computes its value.</summary>
@@ -29,9 +30,16 @@ internal sealed record JsonMember(JsonObjectContract Owner, JsonProperty Propert
     public bool HasOwnField => IsPlain || ((PropertyInfo)Declared).GetMethod!.GetMethodBody()?.GetILAsByteArray()
         is [LoadThis, LoadField, _, _, _, _, Return] or [Nop, LoadThis, LoadField, _, _, _, _, _, Jump, 0, _, Return];
 
-    /// <summary>True if it is only read because it has an [Id].</summary>
-    public bool HasPrivateSetter => !Property.HasMemberAttribute && Declared is PropertyInfo { SetMethod.IsPublic: false }
-        && Declared.IsDefined(typeof(IdAttribute)) && IsOfApplication(Declared.DeclaringType!);
+    /// <summary>True if it is only read because it has an [Id]. That includes the <see cref="IdMembers"/>.</summary>
+    public bool HasPrivateSetter => IdMembers.Contains(Property)
+        || (!Property.HasMemberAttribute && Declared is PropertyInfo { SetMethod.IsPublic: false }
+            && Declared.IsDefined(typeof(IdAttribute)) && IsOfApplication(Declared.DeclaringType!));
+
+    /// <summary>True if it may keep a collection to which JSON adds the stored items, and no attribute decides that.</summary>
+    public bool HoldsCollection => Type is { IsArray: false, IsValueType: false, Namespace: not "System.Collections.Immutable" }
+        && Type != typeof(string) && Type.IsAssignableTo(typeof(IEnumerable)) && !StackOrder.IsStack(Type)
+        && Property is { Converter: null, ObjectCreationHandling: null } && IsOfApplication(Declared.DeclaringType!)
+        && (HoldsValue || Getters.FindField(this) is not null);
 
     /// <summary>True for a number, a flag, a text or a date.</summary>
     public bool HasSimpleType => Type == typeof(string) || (Nullable.GetUnderlyingType(Type) ?? Type)
@@ -68,10 +76,11 @@ internal sealed record JsonMember(JsonObjectContract Owner, JsonProperty Propert
         (Property.NullValueHandling ?? Owner.ItemNullValueHandling ?? given.NullValueHandling) == NullValueHandling.Ignore;
 
     /// <summary>Lets 0, false and null pass, unless an attribute of the application decides that.</summary>
-    public void IncludeDefaults(JsonSerializerSettings given)
+    /// <param name="withNull">False if only a member that is declared nullable can be null.</param>
+    public void IncludeDefaults(JsonSerializerSettings given, bool withNull = false)
     {
         Property.DefaultValueHandling ??= given.DefaultValueHandling & DefaultValueHandling.Populate;
-        if (MayBeNull)
+        if (withNull || MayBeNull)
             Property.NullValueHandling ??= Owner.ItemNullValueHandling ?? NullValueHandling.Include;
     }
 

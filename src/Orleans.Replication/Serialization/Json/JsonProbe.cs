@@ -20,6 +20,9 @@ internal sealed class JsonProbe(JsonSerializerSettings given, DefaultContractRes
 
     public JsonSerializerSettings Given => given;
 
+    /// <summary>True for the forms of cluster version 9 (<see cref="JsonForms"/>).</summary>
+    public bool StoresAll { get; init; }
+
     public bool WritesIds => given.PreserveReferencesHandling.HasFlag(PreserveReferencesHandling.Objects);
 
     private JsonSerializerSettings Settings => new(given) { ContractResolver = Contracts, Error = null };
@@ -49,7 +52,21 @@ internal sealed class JsonProbe(JsonSerializerSettings given, DefaultContractRes
     public static bool HasItems(object collection) =>
         collection is ICollection counted ? counted.Count > 0 : ((IEnumerable)collection).Cast<object>().Any();
 
-    public static bool IsList(object value) => Is(value.GetType(), typeof(List<>));
+    public static bool IsList(object value) => IsList(value.GetType());
+
+    public static bool IsList(Type type) => Is(type, typeof(List<>));
+
+    /// <summary>Empties a collection that <see cref="IsFillable"/>, unless it refuses that.</summary>
+    public static void Clear(object collection)
+    {
+        var contract = collection switch
+        {
+            IList => typeof(IList),
+            IDictionary => typeof(IDictionary),
+            _ => ReadOnlyFlags[collection.GetType()]!.DeclaringType!,
+        };
+        Try(() => contract.GetMethod(nameof(IList.Clear))!.Invoke(collection, null));
+    }
 
     public static bool IsView(object value) =>
         Is(value.GetType(), typeof(ReadOnlyCollection<>)) || Is(value.GetType(), typeof(ReadOnlyDictionary<,>));
@@ -57,6 +74,31 @@ internal sealed class JsonProbe(JsonSerializerSettings given, DefaultContractRes
     /// <summary>Returns the converter of a type, from its attribute or from the settings.</summary>
     public JsonConverter? FindConverter(Type type) => Contracts.ResolveContract(type).Converter
         ?? JsonSerializer.CreateDefault(given).Converters.FirstOrDefault(converter => converter.CanConvert(type));
+
+    /// <summary>True if a class has the forms of cluster version 9. A converter may not expect them.</summary>
+    public bool StoresAllOf(JsonObjectContract contract) => StoresAll && contract.ItemConverter is null
+        && JsonMember.IsOfApplication(contract.CreatedType) && FindConverter(contract.CreatedType) is null;
+
+    /// <summary>True if the 0, false or null of a member is stored whatever its initial value is. No code can refuse it.</summary>
+    public bool StoresDefault(JsonMember member)
+    {
+        var property = member.Property;
+        if (!StoresAll || member is not { IsPlain: true, HasSimpleType: true, Property.Converter: null }
+            || !JsonMember.IsOfApplication(member.Declared.DeclaringType!) || !StoresAllOf(member.Owner)
+            || FindConverter(member.Type) is not null)
+            return false;
+        var required = property.IsRequiredSpecified ? property.Required : member.Owner.ItemRequired;
+        if (member.Default is null)
+            return required is not (Required.Always or Required.DisallowNull);
+
+        // The settings can give a date another kind, or a format that cannot hold the year 1.
+        if (member.Default is DateTime && JsonSerializer.CreateDefault(given).DateTimeZoneHandling != DateTimeZoneHandling.RoundtripKind)
+            return false;
+        return member.Type.IsPrimitive || member.Default is Enum or decimal or Guid or TimeSpan || ReadsDefault(member);
+    }
+
+    /// <summary>True for a text whose null is stored and read, also if the member is not declared nullable.</summary>
+    public bool StoresNull(JsonMember member) => member.Type == typeof(string) && StoresDefault(member);
 
     /// <summary>Returns what an empty record is read as.</summary>
     /// <returns>Null if the class refuses that, or if its constructor would get values that nobody has stored.</returns>

@@ -18,6 +18,7 @@ internal sealed class JsonReading(MemberSwitch[] turned, SharedObjects shared, I
 
     private Dictionary<object, Place>? _initial;
     private HashSet<object>? _shared;
+    private HashSet<object?>? _started;
     private List<(MemberSwitch Member, object Owner, object? Value)>? _expected;
 
     /// <summary>The members that are read in their other way.</summary>
@@ -68,6 +69,11 @@ internal sealed class JsonReading(MemberSwitch[] turned, SharedObjects shared, I
 
     /// <summary>True if the object was there before the reading came to it, and was given to JSON to be filled.</summary>
     public bool IsInitial(object value) => _initial?.ContainsKey(value) == true;
+
+    /// <summary>Notes the collection that a member has before any setter of its class runs.</summary>
+    public void StartWith(object? collection) => (_started ??= new(ReferenceEqualityComparer.Instance)).Add(collection);
+
+    public bool HasStartedWith(object collection) => _started?.Contains(collection) == true;
 
     public bool IsShared(object value) => _shared?.Contains(value) == true;
 

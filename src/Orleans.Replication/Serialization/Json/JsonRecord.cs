@@ -4,6 +4,7 @@ using System.Text;
 using System.Text.Json;
 using System.Text.RegularExpressions;
 using Newtonsoft.Json;
+using Newtonsoft.Json.Serialization;
 using JsonSerializer = Newtonsoft.Json.JsonSerializer;
 
 namespace Orleans.Replication.Serialization.Json;
@@ -23,6 +24,9 @@ internal sealed partial class JsonRecord(ReadOnlyMemory<byte> bytes, Type type, 
     private Dictionary<Type, JsonConverter?>? _converters;
 
     public Type Type => type;
+
+    /// <inheritdoc cref="ExactMark"/>
+    public bool IsMarked => ExactMark.IsIn(bytes.Span);
 
     private JsonSerializer Serializer => field ??= createSerializer();
 
@@ -64,14 +68,16 @@ internal sealed partial class JsonRecord(ReadOnlyMemory<byte> bytes, Type type, 
     }
 
     /// <summary>True if a value would be written as this part of the record.</summary>
-    public bool Shows(JsonElement stored, object value, JsonConverter? converter) => (converter, value, stored.ValueKind) switch
-    {
-        (null, string text, JsonValueKind.String) when stored.ValueEquals(text) => true,
-        (null, bool flag, JsonValueKind.True or JsonValueKind.False) => stored.GetBoolean() == flag,
-        (null, int or long or decimal or Enum, JsonValueKind.Number) when stored.TryGetDecimal(out var number)
-            && number == Convert.ToDecimal(value, CultureInfo.InvariantCulture) => true,
-        _ => ShowsText(stored, value, converter),
-    };
+    /// <param name="form">The contracts that write the value.</param>
+    public bool Shows(JsonElement stored, object value, JsonConverter? converter, IContractResolver form) =>
+        (converter, value, stored.ValueKind) switch
+        {
+            (null, string text, JsonValueKind.String) when stored.ValueEquals(text) => true,
+            (null, bool flag, JsonValueKind.True or JsonValueKind.False) => stored.GetBoolean() == flag,
+            (null, int or long or decimal or Enum, JsonValueKind.Number) when stored.TryGetDecimal(out var number)
+                && number == Convert.ToDecimal(value, CultureInfo.InvariantCulture) => true,
+            _ => ShowsText(stored, value, converter, form),
+        };
 
     public void Dispose() => _document?.Dispose();
 
@@ -81,9 +87,9 @@ internal sealed partial class JsonRecord(ReadOnlyMemory<byte> bytes, Type type, 
         """)]
     private static partial Regex Id();
 
-    private bool ShowsText(JsonElement stored, object value, JsonConverter? converter)
+    private bool ShowsText(JsonElement stored, object value, JsonConverter? converter, IContractResolver form)
     {
-        var written = Encode(value, converter);
+        var written = Encode(value, converter, form);
         if (written == Id().Replace(stored.GetRawText(), ""))
             return true;
 
@@ -94,14 +100,15 @@ internal sealed partial class JsonRecord(ReadOnlyMemory<byte> bytes, Type type, 
         var read = converter is { CanRead: true } && text.Read()
             ? converter.ReadJson(text, value.GetType(), null, Serializer)
             : Serializer.Deserialize(text, value.GetType());
-        return read is not null && written == Encode(read, converter);
+        return read is not null && written == Encode(read, converter, form);
     }
 
-    private string Encode(object value, JsonConverter? converter)
+    private string Encode(object value, JsonConverter? converter, IContractResolver form)
     {
         // A serializer remembers the objects that it has written.
         var serializer = value is ValueType or string && converter is null ? Serializer : createSerializer();
         serializer.Formatting = Formatting.None;
+        serializer.ContractResolver = form;
         using var text = new StringWriter(CultureInfo.InvariantCulture);
         using var writer = new JsonTextWriter(text);
         if (converter is { CanWrite: true })

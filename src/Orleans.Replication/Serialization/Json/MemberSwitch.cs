@@ -18,6 +18,10 @@ internal sealed class MemberSwitch : IValueProvider
     private readonly bool _isPlain;
     private readonly bool _skipsDefault;
     private readonly bool _skipsNull;
+    private readonly bool _isIdMember;
+
+    /// <summary>True for a collection in a record with an <see cref="ExactMark"/>. It gets only the stored items.</summary>
+    private readonly bool _isCleared;
 
     public MemberSwitch(JsonMember member, ReadingContracts contracts, JsonProbe probe, SharedObjects shared, JsonAdvice advice)
     {
@@ -41,15 +45,18 @@ internal sealed class MemberSwitch : IValueProvider
         IsSimple = CanSet && _isPlain && Converter is null && member.HasSimpleType;
         IsTurned = false;
         property.ValueProvider = this;
+        _isIdMember = IdMembers.Contains(property);
+        _isCleared = probe.StoresAllOf(member.Owner) && member.HoldsCollection;
+        MayBeSwapped = _isCleared && CanSet && HasOwnField && JsonMember.Of(member.Owner).Any(one => !one.IsPlain && probe.CanSet(one));
 
         // The defaults must reach SetValue, which decides about them.
-        var mayBeNull = member.MayBeNull;
+        var mayBeNull = member.MayBeNull || probe.StoresNull(member);
         if (!CanSet || (Omitted is null && !mayBeNull)
             || (mayBeNull && Converter is null && probe.FindConverter(member.Type) is not null && !probe.ReadsDefault(member)))
             return;
         _skipsDefault = property.DefaultValueHandling is null && probe.Given.DefaultValueHandling == DefaultValueHandling.Ignore;
         _skipsNull = member.SkipsNull(probe.Given);
-        member.IncludeDefaults(probe.Given);
+        member.IncludeDefaults(probe.Given, mayBeNull);
         if (Converter is { CanRead: true } && mayBeNull && _skipsNull)
             property.Converter = new NullPasses(this, Converter);
     }
@@ -69,6 +76,9 @@ internal sealed class MemberSwitch : IValueProvider
     public bool IsParameter { get; }
 
     public bool CanSet { get; }
+
+    /// <summary>True if the setter of another member may put a collection here, which other states may share.</summary>
+    public bool MayBeSwapped { get; }
 
     public bool FillsList => Member.Type.IsAssignableTo(typeof(IEnumerable));
 
@@ -126,17 +136,33 @@ internal sealed class MemberSwitch : IValueProvider
         if (!CanSet || Reading.IsShared(target))
             return;
         var isDefault = (value is null && _skipsNull) || (_skipsDefault && Equals(value, Omitted));
-        if (isDefault || (IsSimple && IsPrivate))
+
+        // Most stored defaults are there already. If a callback then changes one, no other reading would help.
+        if (IsSimple ? IsPrivate || (isDefault && !Has(target, value)) : isDefault)
             Reading.Expect(this, target, value);
         if (IsCorrected ? IsSimple || !IsRightAlready(target, value, isDefault) : _isWritable && !isDefault)
-            _value.SetValue(target, value);
+            _value.SetValue(target, _isCleared && HasOwnField ? WithComparerOf(ValueIn(target), value) : value);
     }
+
+    private static object? ComparerOf(object collection) =>
+        collection.GetType().GetProperty(nameof(HashSet<>.Comparer))?.GetValue(collection);
 
     private static object? CreateEmpty(object collection)
     {
         var type = collection.GetType();
-        var comparer = type.GetProperty(nameof(HashSet<>.Comparer))?.GetValue(collection);
-        return comparer is null ? Activator.CreateInstance(type) : Activator.CreateInstance(type, comparer);
+        return ComparerOf(collection) is { } comparer ? Activator.CreateInstance(type, comparer) : Activator.CreateInstance(type);
+    }
+
+    /// <summary>If a constructor has parameters, JSON creates each collection, without the comparer of the initial one.</summary>
+    private object? WithComparerOf(object? initial, object? stored)
+    {
+        if (initial is null || stored is not IEnumerable items || initial.GetType() != stored.GetType()
+            || !JsonMember.UsesParameters(Member.Owner) || ComparerOf(initial) is not { } comparer || comparer.Equals(ComparerOf(stored)))
+            return stored;
+
+        // The application may have replaced the collection with one that tells more items apart.
+        var copy = JsonProbe.Try(() => Activator.CreateInstance(stored.GetType(), stored, comparer)) as IEnumerable;
+        return copy?.Cast<object>().Count() == items.Cast<object>().Count() ? copy : stored;
     }
 
     private object? OfferObject(object owner, object value, MemberSwitch[] parts)
@@ -157,12 +183,20 @@ internal sealed class MemberSwitch : IValueProvider
         var isFilled = hasItems && value is IList && Reading.Filled.ContainsKey(value);
         if (isFilled && !HoldsValue)
             _advice.ShowsOtherMember(Member);
-        if (isFilled && !CanSet)
+        if ((isFilled && !CanSet) || (_isIdMember && hasItems && Reading.Filled.ContainsKey(value)))
             return null;
         if (IsComputed(owner, value))
             return value;
         if (!Reading.IsOwn(owner, this, value))
             return ReplaceShared(owner, value);
+        if (_isCleared && hasItems && !Reading.Filled.ContainsKey(value))
+        {
+            if (MayBeSwapped && !Reading.HasStartedWith(value))
+                return ReplaceShared(owner, value);
+            JsonProbe.Clear(value);
+            hasItems = JsonProbe.HasItems(value);
+        }
+
         Reading.Filled[value] = !hasItems;
         if (!HoldsValue)
             Reading.FillingGetters.Add(this);

@@ -8,14 +8,18 @@ namespace Orleans.Replication.Serialization.Json;
 /// The contracts for reads: Orleans' own, with a <see cref="MemberSwitch"/> for each member. They never change a shared
 /// object. A switch changes its contract, so each thread needs its own.
 /// </summary>
+/// <param name="probe">With <see cref="JsonProbe.StoresAll"/>, these contracts are for records with an <see cref="ExactMark"/>.</param>
 /// <param name="writing">It reviews each class, also in a process that only reads.</param>
-internal sealed class ReadingContracts(JsonProbe probe, SharedObjects shared, JsonAdvice advice, IContractResolver writing)
+internal sealed class ReadingContracts(JsonProbe probe, SharedObjects shared, JsonAdvice advice, JsonContracts writing)
     : DefaultContractResolver
 {
     private readonly Dictionary<Type, MemberSwitch[]> _switches = [];
     private JsonReading? _current;
 
     public JsonReading Current => _current ?? throw new InvalidOperationException("No record is being read.");
+
+    /// <inheritdoc cref="JsonContracts.Writers"/>
+    public IContractResolver[] Writers => writing.Writers;
 
     /// <summary>Reads a record with some switches turned. An error is a part of the result.</summary>
     public JsonReading Read(JsonRecord record, MemberSwitch[] turned, JsonReading? before)
@@ -50,6 +54,10 @@ internal sealed class ReadingContracts(JsonProbe probe, SharedObjects shared, Js
     {
         writing.ResolveContract(objectType);
         var contract = base.CreateObjectContract(objectType);
+        if (probe.StoresAllOf(contract))
+            IdMembers.AddTo(contract, probe, CreateProperty);
+        if (probe.StoresAll)
+            ExactMark.Accept(contract);
         var switches = Nullable.GetUnderlyingType(objectType) is { } bare
             ? ShareSwitches(contract, bare)
             : [.. JsonMember.Of(contract).Select(member => new MemberSwitch(member, this, probe, shared, advice))];
@@ -66,6 +74,8 @@ internal sealed class ReadingContracts(JsonProbe probe, SharedObjects shared, Js
         Guard(contract.OnDeserializedCallbacks);
         var skipped = Array.FindAll(switches, one => one is { IsPrivate: true, IsSimple: false });
         contract.OnDeserializingCallbacks.Add((owner, _) => Begin(owner, skipped));
+        foreach (var member in switches.Where(one => one.MayBeSwapped))
+            contract.OnDeserializingCallbacks.Add((owner, _) => Current.StartWith(member.ValueIn(owner)));
         return contract;
     }
 

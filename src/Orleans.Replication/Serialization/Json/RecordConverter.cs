@@ -11,7 +11,7 @@ namespace Orleans.Replication.Serialization.Json;
 /// Gives our reading to code that only has the JSON settings: the target of a migration out, or an application that calls
 /// the serializer of a provider's options. It copies the outermost object, because a correction must read it again.
 /// </summary>
-/// <param name="own">The application's converter for the type, if this one takes its place. It still writes.</param>
+/// <param name="own">The application's converter whose place this one takes, or a <see cref="StackOrder"/>. It writes.</param>
 internal sealed class RecordConverter(JsonContracts contracts, SharedObjects shared, JsonInternals internals, JsonConverter? own)
     : JsonConverter
 {

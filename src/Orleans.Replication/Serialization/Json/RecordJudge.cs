@@ -146,7 +146,9 @@ internal sealed class RecordJudge(
                 SearchParts(stored, blame);
                 if (!Matters(blame))
                     return true;
-                return value is null ? stored.ValueKind == JsonValueKind.Null : record.Shows(stored, value, slot.Converter);
+                return value is null
+                    ? stored.ValueKind == JsonValueKind.Null
+                    : Array.Exists(contracts.Writers, writer => record.Shows(stored, value, slot.Converter, writer));
         }
     }
 

@@ -1,4 +1,5 @@
 using System.Collections;
+using System.Collections.Concurrent;
 using Newtonsoft.Json;
 using Newtonsoft.Json.Serialization;
 
@@ -10,12 +11,16 @@ namespace Orleans.Replication.Serialization.Json;
 /// </summary>
 /// <remarks>
 /// Writing all defaults would be no remedy: a null grain reference cannot be read, and setters that validate would throw.
-/// So this class looks at a new object. Marking twice does no harm.
+/// So this class looks at a new object. From cluster version 9 on, it also stores each default that no code can refuse,
+/// because a later build may add an initial value. Marking twice does no harm.
 /// </remarks>
 internal sealed class StoredDefaults(JsonProbe probe, SharedObjects shared, JsonAdvice advice)
 {
     /// <summary>Initial objects can contain each other, or be created by a getter without an end.</summary>
     private const int MaxDepth = 4;
+
+    /// <summary>The members whose default is stored only because of their type. It grows only with the classes of the program.</summary>
+    private readonly ConcurrentDictionary<JsonProperty, bool> _simple = [];
 
     /// <param name="contractOf">Returns a contract for writes, which may not be marked yet.</param>
     public void Mark(Type type, Func<Type, JsonContract> contractOf)
@@ -25,7 +30,10 @@ internal sealed class StoredDefaults(JsonProbe probe, SharedObjects shared, Json
         var blank = contract.Properties.Count > 0 ? probe.CreateBlank(contract) : null;
         var twin = blank is null ? null : probe.CreateBlank(contract);
         Mark(contract, new(blank, twin, shared.Root, Depth: 0), contractOf);
-        advice.FindUnstored(contract, blank);
+        if (probe.StoresAllOf(contract))
+            StoreSimple(contract);
+        else
+            advice.FindUnstored(contract, blank);
     }
 
     private static bool HidesDefault(JsonMember member, object? initial) => (initial is not null && member.MayBeNull)
@@ -36,6 +44,31 @@ internal sealed class StoredDefaults(JsonProbe probe, SharedObjects shared, Json
         && JsonMember.IsOfApplication(found.CreatedType) && probe.FindConverter(found.CreatedType) is null
             ? found
             : null;
+
+    private void StoreSimple(JsonObjectContract contract)
+    {
+        foreach (var member in JsonMember.Of(contract))
+        {
+            advice.ReviewMoveOut(member);
+            if (!(member.Property.Writable || member.IsParameter) || !probe.StoresDefault(member))
+                continue;
+            if ((member.Property.DefaultValueHandling ?? probe.Given.DefaultValueHandling) != DefaultValueHandling.Include)
+                _simple[member.Property] = true;
+            member.IncludeDefaults(probe.Given, withNull: true);
+        }
+    }
+
+    /// <summary>Most texts that are not declared nullable are never null. So the warning waits for one that is.</summary>
+    private void WarnAtNull(JsonMember text)
+    {
+        var isWanted = text.Property.ShouldSerialize;
+        text.Property.ShouldSerialize = owner =>
+        {
+            if (text.ValueIn(owner) is null)
+                advice.NeedsDefaults(text);
+            return isWanted?.Invoke(owner) != false;
+        };
+    }
 
     private void Mark(JsonObjectContract contract, Blanks blanks, Func<Type, JsonContract> contractOf)
     {
@@ -65,6 +98,8 @@ internal sealed class StoredDefaults(JsonProbe probe, SharedObjects shared, Json
     private void MarkInitial(JsonMember member, Blanks blanks, Func<Type, JsonContract> contractOf)
     {
         var initial = member.ValueIn(blanks.First);
+        if (advice.IsMovingOut && initial is string && member is { Property.Writable: true, MayBeNull: false } && probe.StoresNull(member))
+            WarnAtNull(member);
         if (member.Property.Writable && HidesDefault(member, initial) && !TryStore(member) && initial is not IEnumerable)
             advice.LosesDefault(member);
         var creation = member.Property.ObjectCreationHandling ?? probe.Given.ObjectCreationHandling;
@@ -72,7 +107,7 @@ internal sealed class StoredDefaults(JsonProbe probe, SharedObjects shared, Json
             return;
         var inner = initial is null or ValueType ? null : FindClass(contractOf(initial.GetType()));
         var isShared = IsShared(member, initial, blanks);
-        advice.ReviewInitial(member, initial, inner, isShared);
+        advice.ReviewInitial(member, initial, inner, isShared, isCleared: member.HoldsCollection && probe.StoresAllOf(member.Owner));
         if (inner is not null && isShared && !probe.CanCreate(inner.CreatedType))
             advice.CannotCreate(member);
         if (inner is not null && !isShared && blanks.Depth < MaxDepth)
@@ -97,7 +132,7 @@ internal sealed class StoredDefaults(JsonProbe probe, SharedObjects shared, Json
         var isStored = (property.DefaultValueHandling ?? probe.Given.DefaultValueHandling) == DefaultValueHandling.Include;
         if (isOwnStruct && !isStored)
             TryDefaultWhenWritten(member, hasBlank: !JsonMember.UsesParameters(member.Owner));
-        if (!isStored || (member.MayBeNull && member.SkipsNull(probe.Given)))
+        if (!isStored || _simple.ContainsKey(property) || (member.MayBeNull && member.SkipsNull(probe.Given)))
             advice.NeedsDefaults(member);
         member.IncludeDefaults(probe.Given);
         return true;

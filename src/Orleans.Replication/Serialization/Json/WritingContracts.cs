@@ -31,12 +31,19 @@ internal sealed class WritingContracts(
         var contract = base.CreateObjectContract(objectType);
         if (!JsonMember.IsOfApplication(contract.CreatedType))
             return contract;
+        var storesAll = probe.StoresAllOf(contract);
+        if (storesAll)
+            IdMembers.AddTo(contract, probe, CreateProperty);
         if (probe.WritesIds && !JsonMember.UsesParameters(contract))
             MoveSkippedMembers(contract);
 
         // Only the object of a writable member gets an "$id", and so keeps its identity.
         foreach (var member in JsonMember.Of(contract))
             member.Property.Writable = probe.CanSet(member);
+        if (storesAll && ExactMark.Write(contract, probe))
+            advice.ReviewMark(contract, probe.Given);
+        foreach (var member in probe.StoresAll ? JsonMember.Of(contract) : [])
+            StackOrder.Review(member, probe);
         return contract;
     }
 

@@ -2,6 +2,7 @@ using System.Reflection.Metadata;
 using Newtonsoft.Json;
 using Newtonsoft.Json.Linq;
 using Newtonsoft.Json.Serialization;
+using Orleans.Replication.Serialization.Json;
 
 namespace Orleans.Replication.Serialization.TypeNames;
 
@@ -10,7 +11,7 @@ namespace Orleans.Replication.Serialization.TypeNames;
 /// <param name="lacksProperty">Called for a class that does not read one of its stored properties.</param>
 internal sealed class RecordPlaces(Func<RecordPlaces.Place, Type?> choose, Action<Type>? lacksProperty = null)
 {
-    private static readonly DefaultContractResolver Contracts = new();
+    private static readonly IdMembers.Resolver Contracts = new(new(given: new(), new()));
 
     /// <summary>
     /// Replaces the names whose class does not fit its place, if the class's successor fits. Another member may still be
@@ -92,7 +93,7 @@ internal sealed class RecordPlaces(Func<RecordPlaces.Place, Type?> choose, Actio
                     Visit(entry.Value, dictionary.DictionaryValueType);
                 break;
             case JsonObjectContract members:
-                foreach (var property in properties)
+                foreach (var property in properties.Where(one => one.Name != ExactMark.Name))
                 {
                     if (members.Properties.GetClosestMatchProperty(property.Name) is { Ignored: false } member)
                         Visit(property.Value, member.PropertyType);

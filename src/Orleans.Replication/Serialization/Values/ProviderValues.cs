@@ -56,13 +56,19 @@ internal sealed class ProviderValues(
     /// <summary>The settings of Orleans' JSON serializer; null for another serializer.</summary>
     public JsonSerializerSettings? JsonSettings => json;
 
+    /// <summary>Null outside a silo.</summary>
+    public JsonForms? Forms { get; init; }
+
+    /// <summary>True if cluster version 9 is in force. Ask before a value is encoded, because the version can rise meanwhile.</summary>
+    public bool WritesAllMembers => Forms is { StoresAll: true };
+
     /// <summary>Returns the object of a provider that this silo has.</summary>
     /// <param name="kind">The kind of provider (<see cref="DataNames"/>).</param>
     public static ProviderValues Of(IServiceProvider services, string kind, string name) =>
         services.GetRequiredKeyedService<ProviderValues>(DataNames.Of(kind, name));
 
     /// <summary>Returns a copy that finds former names elsewhere. A rehearsal needs it, because it has no cluster.</summary>
-    public ProviderValues With(RenamedTypes other) => new(serializer, binary, checks, other, usesStreams, json);
+    public ProviderValues With(RenamedTypes other) => new(serializer, binary, checks, other, usesStreams, json) { Forms = Forms };
 
     /// <summary>True if Orleans' JSON serializer has written or read a value that is declared with this type.</summary>
     public bool HasUsed(Type declared) => _used.ContainsKey(declared);

@@ -64,6 +64,28 @@ public sealed class NotedContractTests(Builds builds) : IClassFixture<Builds>
         AssertVerdict("stores Tier.Gold by its name", Builds.Edit(second, "value 1 Gold", "value 1 Golden\n  value 2 Silver"));
     }
 
+    [Fact]
+    public void A_private_member_with_an_id_changes_no_hash_and_its_edits_are_judged()
+    {
+        var build = builds.Describe(Builds.Json, typeof(Vault));
+        var released = ContractText.Parse(ContractText.WithoutRemarks(ContractText.Write(build)));
+        var renamed = Builds.Edit(build, "id-member _cents ", "id-member _balance ");
+        var widened = Builds.Edit(build, "id-member _cents int", "id-member _cents long");
+        var moved = Builds.Edit(build, "value 1 Gold", "value 2 Gold");
+        Assert.Single(((ContractSet[])[build, released, renamed, moved]).Select(set => set.HashOf(set.States.Values.Single())).Distinct());
+
+        Serve(released);
+        AssertVerdict(Safe, build);
+        Serve(build);
+
+        Assert.Null(Judge(build).Merged);
+        AssertVerdict("'Vault._balance' looks like '_cents'", renamed);
+        AssertVerdict("Tier.Gold was stored as 1", moved);
+        AssertVerdict(Safe, widened);
+        Serve(widened);
+        AssertVerdict(Safe, build);
+    }
+
     /// <summary>Release 0.7.0 takes each remark for a comment, and writes the text without them.</summary>
     [Fact]
     public void A_text_without_its_remarks_is_a_whole_contract()
@@ -95,6 +117,15 @@ public sealed class NotedContractTests(Builds builds) : IClassFixture<Builds>
             Assert.Null(Judge(build).Break);
         else
             Assert.Contains(expected, Judge(build).Break?.Text, StringComparison.Ordinal);
+    }
+
+    [GenerateSerializer]
+    internal sealed class Vault
+    {
+        [Id(0)] private readonly int _cents = 5;
+        [Id(1)] private readonly Tier _tier = Tier.Gold;
+
+        public override string ToString() => $"{_cents} {_tier}";
     }
 
     [GenerateSerializer]

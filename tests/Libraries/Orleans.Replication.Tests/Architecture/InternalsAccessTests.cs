@@ -33,6 +33,7 @@ public sealed partial class InternalsAccessTests
         "ObjectJson.cs: StoredMembers.Own", "ObjectJson.cs: GetField", "ObjectJson.cs: GetProperty",
         "StateMethod.cs: NonPublic", "Immutability.cs: StoredMembers.Own",
         "MovedTypes.cs: GetType", "JsonProbe.cs: GetType", "JsonMember.cs: GetMember", "JsonMember.cs: StoredMembers.Own",
+        "IdMembers.cs: StoredMembers.Own", "IdMembers.cs: GetProperty", "StackOrder.cs: StoredMembers.Own",
         // Whether a grain overrides a protected method.
         "DeclaredContracts.cs: NonPublic",
         // Our own generic methods.

@@ -14,7 +14,7 @@ public sealed class SiloLayerTests
         "Groups/Tables", "Groups/States", "Groups/Catalog", "Groups/ReadLeases",
         "Groups", "Groups/Collections", "Groups/Messages", "Groups/Access",
         "Serialization/Classes", "Serialization/Binary", "Serialization/Shapes", "Serialization/States",
-        "Serialization/TypeNames", "Serialization/Json", "Serialization/Values", "Serialization/Contracts",
+        "Serialization/Json", "Serialization/TypeNames", "Serialization/Values", "Serialization/Contracts",
         "Serialization/Builds",
         "Cluster/Messages", "Cluster/Identity", "Cluster/Sites", "Cluster/Discovery", "Cluster/Shards", "Cluster/Joining",
         "Cluster/Backups/Restores", "Cluster/Contracts", "Cluster/Catalog",

@@ -43,7 +43,8 @@ internal sealed class ContractProbe(Assembly library, IServiceProvider services)
             yield return $"{name} has no converter, but is not described.";
 
         // Only the generated members end with their position. Inner classes can have the other names too.
-        foreach (var member in described?.Members.FindAll(member => char.IsDigit(member.Name[^1])) ?? [])
+        var members = described?.Members.ConvertAll(member => CurrentSerializer.AsRead(described, member)) ?? [];
+        foreach (var member in members.FindAll(member => char.IsDigit(member.Name[^1])))
         {
             if (record is not null && Check(state, record, member, edit => edit.IsNamed(contract, described!, member)) is { } fault)
                 yield return fault;

@@ -24,7 +24,8 @@ internal sealed record DoubleEdit(
     public bool IsNamed(ContractSet contract, TypeContract owner, MemberContract member)
     {
         var former = ContractText.Parse(ContractText.Write(contract));
-        var members = former.Find(owner.Format, owner.Type)!.Members;
+        var earlier = former.Find(owner.Format, owner.Type)!;
+        var members = owner.IdMembers.Contains(member) ? earlier.IdMembers : earlier.Members;
         members[members.FindIndex(one => one.Name == member.Name)] = UndoInContract(former, member);
         return ContractComparison.Compare(former, former.States.Values.Single(), contract, contract.States.Values.Single(), new())
             .Breaks.Exists(found => found.Contains(Former));

@@ -6,6 +6,7 @@ using Orleans.Replication.Cluster.Migrations;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Internals;
 using Orleans.Replication.Providers.Storage.Migrations;
+using Orleans.Replication.ProviderSupport;
 using Orleans.Replication.Serialization.Json;
 using Orleans.Runtime;
 using Orleans.Serialization;
@@ -41,8 +42,10 @@ public static partial class RaftReplicationExtensions
         // The target must keep what this provider keeps. Otherwise, their states would never be equal.
         builder.Services.Replace(ServiceDescriptor.Singleton(
             services => new JsonAdvice(services.GetRequiredService<ILoggerFactory>()) { IsMovingOut = true }));
-        builder.Services.AddOptions<OrleansJsonSerializerOptions>().PostConfigure<InternalParts, JsonAdvice>((json, parts, advice) =>
-            json.JsonSerializerSettings.ContractResolver ??= JsonContracts.Create(json.JsonSerializerSettings, parts, advice));
+        JsonRise.AddTo(builder.Services);
+        builder.Services.AddOptions<OrleansJsonSerializerOptions>().PostConfigure<InternalParts, JsonAdvice, JsonForms>(
+            (json, parts, advice, forms) =>
+                json.JsonSerializerSettings.ContractResolver ??= JsonContracts.Create(json.JsonSerializerSettings, parts, advice, forms));
         return builder;
     }
 }

@@ -1,8 +1,7 @@
 using System.Buffers.Binary;
 using System.Reflection;
-using Orleans.Replication.Serialization.Json;
 
-namespace Orleans.Replication.Serialization.Contracts;
+namespace Orleans.Replication.Serialization.Json;
 
 /// <summary>Reads the code of a getter without running it. A debug build and a release build give the same result.</summary>
 internal static class Getters
