@@ -89,7 +89,11 @@ internal sealed class VoteRequests(PeerMember voter, ICandidate candidate, RaftG
     private async Task GiveUpIfContestedAsync(VoteRound round)
     {
         await Task.WhenAny(round.Contested, round.Decided).ConfigureAwait(false);
-        await round.Decided.WaitAsync(options.AppendTimeout * (1 << Math.Min(_lateVotes, 8)), clock)
+
+        // A voter flushes up to three times before it answers. One slow disk may hang, but two are slow in the next term too.
+        var flush = TimeSpan.FromTicks(Math.Min(log.FlushTime.Ticks, voter.Contact.Measure(pace => pace.Flush).Ticks));
+        var disk = TimeSpan.FromTicks(Math.Min(3 * flush.Ticks, 4 * options.AppendTimeout.Ticks));
+        await round.Decided.WaitAsync((options.AppendTimeout + disk) * (1 << Math.Min(_lateVotes, 8)), clock)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 

@@ -27,9 +27,6 @@ internal sealed record SiloLayout
     public int Names { get; init; }
 
     public TimeSpan GracePeriod { get; init; } = Seconds(20);
-
-    /// <summary>How long a start waits for a leader; null for the default.</summary>
-    public TimeSpan? CatchUpTimeout { get; init; }
 }
 
 /// <summary>Silos with the same settings on the machines A, B, C and so on. Checks that no group is founded twice.</summary>
@@ -110,7 +107,6 @@ internal sealed class SiloCluster
         (options.Voters, options.DeadVoterGracePeriod, options.LogSegmentBytes) = (Layout.Voters, Layout.GracePeriod, 64 << 10);
         options.MaxMembers = Layout.MaxMembers;
         options.RequireExistingCluster = false;
-        options.CatchUpTimeout = Layout.CatchUpTimeout ?? options.CatchUpTimeout;
         if (Layout.HasFurtherGroup)
             options.Groups.Add(FurtherGroup);
         if (Layout.Shards > 0 && !OmitsShards)

@@ -16,8 +16,7 @@ internal static class SiloScenarios
     [Scenario]
     public static async Task A_new_cluster_on_slow_disks_serves_with_the_newest_version(Simulation sim)
     {
-        // On such disks, split votes can delay the first leader beyond the default. A silo would then start without one.
-        var cluster = new SiloCluster(sim, new() { CatchUpTimeout = Seconds(120) });
+        var cluster = new SiloCluster(sim, new());
         foreach (var silo in cluster.Silos)
             silo.Machine.Disk.FlushTime = Seconds(1.5);
 
