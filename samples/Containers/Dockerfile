@@ -18,9 +18,6 @@ RUN install -d -o $APP_UID /data /backups
 VOLUME /data
 ENV Orleans__Replication__DataDirectory=/data
 
-# A build that would misread stored states does not start.
-ENV Orleans__Replication__RefuseBreakingChanges=true
-
 # HTTP, Raft, Orleans' silos and Orleans' clients.
 EXPOSE 8080 4001 11111 30000
 USER $APP_UID

@@ -22,7 +22,7 @@ public sealed class AccountGrain([PersistentState("account")] IPersistentState<A
         "mails", grainType: "account", stateName: "account", when: one => one.Outbox.Length > 0, call: one => one.SendMails());
 
     public static void Configure(ISiloBuilder silo) => silo
-        .AddRaftReplication(options => options.StrictGrains = options.RefuseBreakingChanges = true)
+        .AddRaftReplication()
         .UseRaftGrainDirectoryAsDefault()
         .AddRaftGrainStorageAsDefault()
         .AddStateIndex(ByEmail)

@@ -85,11 +85,11 @@ public sealed class GroupTransaction
     }
 
     /// <summary>
-    /// Adds a step that runs an operation on the state.
-    /// An exception rejects the whole transaction, but a result of false does not.
+    /// Adds a step that runs an operation on the state. An exception rejects the whole transaction, and so does a result of
+    /// false: the caller gets a <see cref="TransactionRejectedException"/>. To ignore that result, pass <c>out _</c>.
     /// </summary>
     public GroupTransaction Apply<TState, TResult>(StateReference<TState> state, IReplicatedOperation<TState, TResult> operation) =>
-        Apply(state, operation, out _);
+        Apply(state, operation, out _).RejectIfFalse<TResult>();
 
     /// <summary>
     /// Adds a step that runs an operation on the state.
@@ -113,7 +113,7 @@ public sealed class GroupTransaction
     /// result has <see cref="TransactionResult.CancelledBy"/>. If it throws, the whole transaction is rejected.
     /// </summary>
     public GroupTransaction ApplyOrCancel<TState>(StateReference<TState> state, IReplicatedOperation<TState, bool> operation) =>
-        Apply(state, operation).CancelIfFalse();
+        Apply(state, operation, out _).CancelIfFalse(throws: false);
 
     /// <summary>Adds a condition: before the transaction, an item of a dictionary must have this version.</summary>
     /// <param name="version">The expected version; 0 when the item must not exist.</param>
@@ -168,12 +168,12 @@ public sealed class GroupTransaction
     }
 
     /// <summary>
-    /// Adds a step that runs an operation on a dictionary.
-    /// An exception rejects the whole transaction, but a result of false does not.
+    /// Adds a step that runs an operation on a dictionary. An exception rejects the whole transaction, and so does a result of
+    /// false: the caller gets a <see cref="TransactionRejectedException"/>. To ignore that result, pass <c>out _</c>.
     /// </summary>
     public GroupTransaction Apply<TKey, TValue, TResult>(
         DictionaryReference<TKey, TValue> dictionary, IDictionaryOperation<TKey, TValue, TResult> operation) =>
-        Apply(dictionary, operation, out _);
+        Apply(dictionary, operation, out _).RejectIfFalse<TResult>();
 
     /// <summary>
     /// Adds a step that runs an operation on a dictionary.
@@ -196,7 +196,7 @@ public sealed class GroupTransaction
     /// </summary>
     public GroupTransaction ApplyOrCancel<TKey, TValue>(
         DictionaryReference<TKey, TValue> dictionary, IDictionaryOperation<TKey, TValue, bool> operation) =>
-        Apply(dictionary, operation).CancelIfFalse();
+        Apply(dictionary, operation, out _).CancelIfFalse(throws: false);
 
     /// <summary>
     /// Adds a step that appends an item to a queue or a log. If that is full, the whole transaction fails with a
@@ -230,9 +230,12 @@ public sealed class GroupTransaction
             part(visitor);
     }
 
-    private GroupTransaction CancelIfFalse()
+    /// <summary>A result of false that nobody takes is probably a refusal, so the other steps must not be committed.</summary>
+    private GroupTransaction RejectIfFalse<TResult>() => typeof(TResult) == typeof(bool) ? CancelIfFalse(throws: true) : this;
+
+    private GroupTransaction CancelIfFalse(bool throws)
     {
-        _steps[^1] += visitor => visitor.CancelIfFalse();
+        _steps[^1] += visitor => visitor.CancelIfFalse(throws);
         return this;
     }
 
@@ -269,7 +272,8 @@ internal interface ITransactionVisitor
     void Apply<TState, TResult>(in StateReference<TState> state, IReplicatedOperation<TState, TResult> operation);
 
     /// <summary>Makes the last step cancel the transaction if its operation returns false.</summary>
-    void CancelIfFalse();
+    /// <param name="throws">True if the caller then gets an exception, because it does not expect a cancellation.</param>
+    void CancelIfFalse(bool throws);
 }
 
 /// <summary>The parts of a <see cref="GroupTransaction"/> that use collections. Each is described there.</summary>

@@ -102,9 +102,8 @@ public interface IReplicatedState<TState>
     /// </summary>
     /// <param name="state">The new state.</param>
     /// <param name="expectedVersion">
-    /// The version that the state must have; 0 when it must not exist; null for no condition. Null causes a warning in a
-    /// replicated grain, or an exception with the option <c>StrictGrains</c>. If the last write is meant to win, call
-    /// <c>OverwriteAsync</c>.
+    /// The version that the state must have; 0 when it must not exist; null for no condition. A replicated grain gets
+    /// an exception for null. If the last write is meant to win, call <c>OverwriteAsync</c>.
     /// </param>
     /// <param name="cancellationToken">Cancels the waiting, not the write.</param>
     /// <returns>The new version.</returns>

@@ -75,8 +75,8 @@ public static class OperationExtensions
         await Send<TState, ValueTuple>(state, call, cancellationToken).ConfigureAwait(false);
 
     /// <summary>
-    /// Adds a step that runs a method of the state. When the method throws, the whole transaction is rejected. A result of
-    /// false is ignored: use <c>ApplyOrCancel</c> for a method that can refuse.
+    /// Adds a step that runs a method of the state. When the method throws or returns false, the whole transaction is rejected
+    /// with a <see cref="TransactionRejectedException"/>. Use <c>ApplyOrCancel</c> for an expected refusal, or <c>out _</c> to ignore it.
     /// </summary>
     /// <param name="transaction">The transaction.</param>
     /// <param name="state">The state.</param>
@@ -88,8 +88,14 @@ public static class OperationExtensions
     /// The lambda is not one call of a valid operation, or an argument uses the state.
     /// </exception>
     public static GroupTransaction Apply<TState>(
-        this GroupTransaction transaction, StateReference<TState> state, Expression<Action<TState>> call) =>
-        Add<TState, ValueTuple>(transaction, state, call, out _);
+        this GroupTransaction transaction, StateReference<TState> state, Expression<Action<TState>> call)
+    {
+        ArgumentNullException.ThrowIfNull(transaction);
+        ArgumentNullException.ThrowIfNull(call);
+        return call.Body.Type == typeof(bool) || call.Body.Type == typeof(OperationResult<TState, bool>)
+            ? transaction.Apply(state, CallReader.Read<TState, bool>(call))
+            : transaction.Apply(state, CallReader.Read<TState, ValueTuple>(call));
+    }
 
     /// <summary>
     /// Adds a step that runs a method of the state. Pass <paramref name="step"/> to <see cref="TransactionResult.ResultOf"/>

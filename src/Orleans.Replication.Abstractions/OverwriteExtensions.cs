@@ -2,8 +2,7 @@ namespace Orleans.Replication;
 
 /// <summary>
 /// Writes in which the last one is meant to win, such as the time of the last visit. A
-/// <see cref="ReplicatedAttribute">replicated grain</see> gets a warning for other writes without a condition, or an
-/// exception with the option <c>StrictGrains</c>.
+/// <see cref="ReplicatedAttribute">replicated grain</see> gets an exception for other writes without a condition.
 /// </summary>
 public static class OverwriteExtensions
 {

@@ -26,6 +26,13 @@ public sealed class ReplicatedAttribute(string group = "default") : PlacementAtt
     /// <summary>The name of the replication group or shard set for the states of this class.</summary>
     public string Group { get; } = group;
 
+    /// <summary>
+    /// Declares that the class uses <c>IPersistentState&lt;T&gt;</c> or <c>Grain&lt;T&gt;</c> on purpose. Each activation has its
+    /// own copy of such a state, so that is right only if each call reads it again, or if nothing changes it. Otherwise a silo
+    /// with such a class does not start. Default: false.
+    /// </summary>
+    public bool AllowGrainStorage { get; init; }
+
     /// <inheritdoc/>
     public override void Populate(IServiceProvider services, Type grainClass, GrainType grainType, Dictionary<string, string> properties)
     {

@@ -111,7 +111,7 @@ public sealed record TransactionConflict(
     [property: Id(3)] long ActualVersion);
 
 /// <summary>
-/// An operation of a transaction threw. Nothing of the transaction was written.
+/// An operation of a transaction threw, or returned a false that nobody takes. Nothing of the transaction was written.
 /// </summary>
 [GenerateSerializer]
 [Alias("Orleans.Replication.TransactionRejectedException")]

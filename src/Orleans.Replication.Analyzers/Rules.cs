@@ -57,12 +57,6 @@ internal static class Rules
         + "the earlier read and this call");
 
     // The following rules are guesses, so they only suggest. The template raises them to warnings.
-    public static readonly DiagnosticDescriptor FalseIsIgnored = Create(
-        "ORLREP011",
-        DiagnosticSeverity.Info,
-        "A transaction ignores a result of false",
-        "Call ApplyOrCancel, because Apply commits the other steps also when this operation returns false");
-
     public static readonly DiagnosticDescriptor LostAttemptIsKept = Create(
         "ORLREP012",
         DiagnosticSeverity.Info,

@@ -11,7 +11,7 @@ public sealed class TransactionAnalyzer : DiagnosticAnalyzer
 {
     /// <inheritdoc/>
     public override ImmutableArray<DiagnosticDescriptor> SupportedDiagnostics { get; } =
-        [Rules.FalseIsIgnored, Rules.StaleTransaction, Rules.EnumIsIgnored, Rules.ResultIsDropped];
+        [Rules.StaleTransaction, Rules.EnumIsIgnored, Rules.ResultIsDropped];
 
     /// <inheritdoc/>
     public override void Initialize(AnalysisContext context)
@@ -31,14 +31,8 @@ public sealed class TransactionAnalyzer : DiagnosticAnalyzer
         var parts = file.All<IInvocationOperation>().Where(TransactionParts.IsPart).ToList();
         if (parts.Count == 0)
             return;
-        foreach (var step in parts)
-        {
-            var ignored = IgnoredResultOf(step, file);
-            if (ignored?.SpecialType == SpecialType.System_Boolean)
-                Report(Rules.FalseIsIgnored, step);
-            else if (IsEnum(ignored))
-                Report(Rules.EnumIsIgnored, step);
-        }
+        foreach (var step in parts.Where(step => IsEnum(IgnoredResultOf(step, file))))
+            Report(Rules.EnumIsIgnored, step);
 
         // The arguments are not marked here, because they would cover the findings of the steps.
         foreach (var call in DroppedResults.Find(file))

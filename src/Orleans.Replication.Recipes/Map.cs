@@ -1,6 +1,5 @@
 using System.Collections.Immutable;
 using Orleans.Concurrency;
-using Orleans.Replication.Providers.States.Checks;
 
 namespace Orleans.Replication.Recipes;
 
@@ -47,7 +46,7 @@ public interface IMapGrain<TValue> : IGrainWithStringKey
 public readonly record struct MapEntry<TValue>([property: Id(0)] bool Exists, [property: Id(1)] TValue? Value);
 
 /// <inheritdoc cref="IMapGrain{TValue}"/>
-[Replicated, UndeclaredStates]
+[Replicated, AllowUndeclaredStates]
 internal sealed class MapGrain<TValue>([ReplicatedState("map")] IReplicatedState<MapState<TValue>> whole, IServiceProvider services)
     : Grain, IMapGrain<TValue>
     where TValue : notnull

@@ -1,5 +1,4 @@
 using Orleans.Concurrency;
-using Orleans.Replication.Providers.States.Checks;
 using WorkKey = (Orleans.Replication.Recipes.WorkPart Part, System.DateTimeOffset At, string Id);
 
 namespace Orleans.Replication.Recipes;
@@ -115,7 +114,7 @@ public sealed record WorkClaim(
     [property: Id(0)] string Id, [property: Id(1)] string Payload, [property: Id(2)] long Token, [property: Id(3)] int Attempt, [property: Id(4)] DateTimeOffset LeaseUntil);
 
 /// <inheritdoc cref="ISchedulerGrain"/>
-[Replicated, UndeclaredStates]
+[Replicated, AllowUndeclaredStates]
 internal sealed class SchedulerGrain([ReplicatedState("scheduler")] IReplicatedState<SchedulerState> whole, IServiceProvider services)
     : Grain, ISchedulerGrain
 {

@@ -37,7 +37,7 @@ internal static class SiloProgram
 
     /// <summary>Adds what the silo shares with the test of its state contracts.</summary>
     public static void AddProviders(ISiloBuilder silo) => silo
-        .AddRaftReplication(replication => replication.StrictGrains = replication.RefuseBreakingChanges = true)
+        .AddRaftReplication()
         .UseRaftClustering(clustering => clustering.ServeGateways = true); // Clients need no token: the silos listen on loopback.
 
     // The demonstration holds the other end of standard input. However it ends, the pipe ends with it.

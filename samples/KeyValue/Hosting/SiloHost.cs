@@ -67,7 +67,7 @@ internal static class SiloHost
 
     /// <summary>Adds what the silo shares with the test of its state contracts.</summary>
     public static void AddProviders(ISiloBuilder silo) => silo
-        .AddRaftReplication(replication => replication.StrictGrains = true)
+        .AddRaftReplication()
         .UseRaftClustering(clustering => clustering.UseRaftDirectory = false); // All its grains are replicated, and need no directory.
 
     /// <summary>The checks with a tag. The body of the answer has the status, and the reason of each check that fails.</summary>

@@ -1,3 +1,4 @@
+using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Model;
 using Orleans.Replication.Serialization.Contracts;
 
@@ -79,31 +80,24 @@ internal sealed class ContractFile(string path, bool mayWrite)
         }
     }
 
-    /// <summary>True if a type is the former one, maybe with classes that were renamed in a way that keeps their records.</summary>
-    private static bool IsSuccessor(ContractSet formerSet, StateContract former, DeclaredContract own)
-    {
-        var before = former.Type.Parts.ToList();
-        var now = own.State.Type.Parts.ToList();
-        return former.Type.Text == own.State.Type.Text
-            || (before.Count == now.Count && before.Count > 0 && before.Zip(now).All(pair => IsSame(pair.First, pair.Second)));
-
-        bool IsSame(StoredType stored, StoredType read) =>
-            formerSet.Find(former.Format, stored) is { } formerClass && own.Build.Find(own.State.Format, read) is { } successor
-                ? successor.IsKnownAs(formerClass.Name)
-                : stored.Name == read.Name && stored.Arguments.Length == read.Arguments.Length;
-    }
-
     /// <summary>A new state with the class of a vanished one is probably that state under a new name.</summary>
     private static ContractFindings CompareWithVanished(DeclaredContract own, ContractSet former, List<StateContract> vanished)
     {
-        if (vanished.Find(one => IsSuccessor(former, one, own)) is not { } renamed)
+        if (vanished.Find(one => ContractRules.IsSuccessor(former, one, own)) is not { } renamed)
             return new([], []);
         vanished.Remove(renamed);
-        return new(
-            [$"It looks like {renamed.Address} with a new name or provider, and its grains would start empty. Keep the former "
-                + $"names, for example with [GrainType(\"{renamed.Address.GrainType}\")]."],
-            []);
+        return new([ContractRules.DescribeRename(renamed.Address)], []);
     }
+
+    /// <summary>A contract shows whether a provider has a serializer of the application, but not which one.</summary>
+    private static IEnumerable<string> FindNewSerializers(
+        ContractSet former, IReadOnlyList<DeclaredContract> declared, IList<string> permits) =>
+        from own in declared
+        where own.OtherSerializer is not null && former.States.GetValueOrDefault(own.Address) is { Format: not StateContract.Other }
+        let permit = CatalogConflict.PermitOfSerializer(own.Place, own.OtherSerializer!.ToString())
+        where !permits.Contains(permit)
+        select $"The provider '{own.Place}' has the new serializer {own.OtherSerializer!.Name}, and its records are not converted.\n"
+            + $"  If that serializer reads them, add this entry to CatalogChanges, in the test and on the silos: \"{permit}\"";
 
     private List<string> Compare(
         ContractSet former, IReadOnlyList<DeclaredContract> declared, IList<string> permits, Retirements retired)
@@ -123,6 +117,7 @@ internal sealed class ContractFile(string path, bool mayWrite)
                 + $"CatalogChanges, in the test and on the silos: \"{own.Permit}\"");
         }
 
+        breaks.AddRange(FindNewSerializers(former, declared, permits).Distinct());
         notes.AddRange(vanished.Select(state => $"This build no longer declares {state.Address}. Its records stay unused."));
         notes.AddRange(ContractRules.FindUnchecked(declared));
         if (breaks.Count == 0)

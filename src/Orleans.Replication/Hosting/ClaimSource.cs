@@ -11,6 +11,7 @@ using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Hosting.Health;
 using Orleans.Replication.Lifecycle;
+using Orleans.Replication.Model;
 using Orleans.Replication.Providers.Reminders.Migrations;
 using Orleans.Replication.Providers.StateRules.Triggers;
 using Orleans.Replication.Providers.Streams;
@@ -61,6 +62,11 @@ internal sealed class ClaimSource(IServiceProvider services) : SiloProperties, I
     /// <summary>Adds the catalog to a silo, with or without replicas.</summary>
     public static void AddCatalog(IServiceCollection services)
     {
+        // First of all, so that each setting of the application overrides it.
+        DevelopmentMode.AddTo(services);
+        services.Insert(0, ServiceDescriptor.Singleton<IConfigureOptions<RaftReplicationOptions>>(
+            provider => new ConfigureOptions<RaftReplicationOptions>(
+                options => options.RefuseBreakingChanges = !provider.GetRequiredService<DevelopmentMode>().IsActive)));
         services.AddSingleton<ClaimSource>();
         services.TryAddSingleton<IClaimSource>(provider => provider.GetRequiredService<ClaimSource>());
         services.AddSingleton<IGrainPropertiesProvider>(provider => provider.GetRequiredService<ClaimSource>());

@@ -26,17 +26,19 @@ internal sealed partial class DeclaredContracts(IServiceProvider services, ILogg
     private readonly Lock _lock = new();
     private readonly ContractSet _build = new();
     private readonly Dictionary<string, ContractReader> _readers = [];
-    private readonly List<DeclaredContract> _described = [];
 
-    /// <summary>The states that have not been described; null before the first call.</summary>
-    private List<DeclaredState>? _waiting;
+    /// <summary>Each grain type with a name of a state, also in the providers of other libraries.</summary>
+    private readonly HashSet<string> _names = [];
+    private List<DeclaredState>? _states;
 
-    public bool IsComplete
+    public int Count => States.Count;
+
+    private List<DeclaredState> States
     {
         get
         {
             lock (_lock)
-                return _waiting is [];
+                return _states ??= FindStates();
         }
     }
 
@@ -45,24 +47,13 @@ internal sealed partial class DeclaredContracts(IServiceProvider services, ILogg
 
     private JsonExtensions Extensions => field ??= new(Classes);
 
-    public IReadOnlyList<DeclaredContract> Describe(DescribedStates states, CancellationToken cancellationToken)
-    {
-        lock (_lock)
-        {
-            _waiting ??= FindStates();
-            foreach (var state in _waiting.ToList())
-            {
-                cancellationToken.ThrowIfCancellationRequested();
-                if (TryDescribe(state, states, cancellationToken) is not { } contract)
-                    continue;
-                _build.States[state.Address] = contract.State;
-                _described.Add(contract);
-                _waiting.Remove(state);
-            }
+    public bool HasName(StateAddress state) => States.Count > 0 && _names.Contains(state.CatalogName);
 
-            return [.. _described];
-        }
-    }
+    public IReadOnlyList<DeclaredContract> Describe(DescribedStates states, CancellationToken cancellationToken) =>
+        Describe(States.Where(state => states == DescribedStates.All || !IsDeferred(state)), cancellationToken);
+
+    public IReadOnlyList<DeclaredContract> DescribeGrain(string grainType, CancellationToken cancellationToken) =>
+        Describe(States.Where(state => state.Address.GrainType == grainType), cancellationToken);
 
     /// <summary>The states of Orleans' grains and of the recipes are kept readable by their packages.</summary>
     private static bool IsOfApplication(Type grainClass) => StoredMembers.IsOfApplication(grainClass)
@@ -72,9 +63,11 @@ internal sealed partial class DeclaredContracts(IServiceProvider services, ILogg
     /// Events of the type <c>object</c> are known from the methods <c>Apply</c> of the view. Orleans calls those, unless the
     /// grain has its own <c>TransitionState</c>.
     /// </summary>
-    private static List<Type> EventsOf(Type grainClass, Type view)
+    private static List<Type> EventsOf(DeclaredState state)
     {
-        var transition = Array.Find(grainClass.GetMethods(BindingFlags.Instance | BindingFlags.NonPublic),
+        if (state.View is not { } view)
+            return [];
+        var transition = Array.Find(state.GrainClass.GetMethods(BindingFlags.Instance | BindingFlags.NonPublic),
             method => method.Name == "TransitionState");
         if (transition?.DeclaringType?.Assembly != typeof(JournaledGrain<>).Assembly || view.ContainsGenericParameters)
             return [];
@@ -84,18 +77,42 @@ internal sealed partial class DeclaredContracts(IServiceProvider services, ILogg
         return events.Contains(typeof(object)) ? [] : [.. events];
     }
 
+    private List<DeclaredContract> Describe(IEnumerable<DeclaredState> states, CancellationToken cancellationToken)
+    {
+        List<DeclaredContract> described = [];
+        lock (_lock)
+        {
+            foreach (var state in states)
+            {
+                cancellationToken.ThrowIfCancellationRequested();
+                state.Contract ??= Describe(state, cancellationToken) with { GrainClass = state.GrainClass.ToString() };
+                _build.States[state.Address] = state.Contract.State;
+                described.Add(state.Contract);
+            }
+        }
+
+        return described;
+    }
+
     private List<DeclaredState> FindStates()
     {
         var claims = new GrainClaims(
             services.GetServices<ProviderClaim>().Select(provider => provider.Name).ToHashSet(),
             services.GetRequiredService<IServiceProviderIsKeyedService>());
         var resolver = services.GetRequiredService<GrainTypeResolver>();
-        var states =
-            from grainClass in services.GetRequiredService<IOptions<GrainTypeOptions>>().Value.Classes.Where(IsOfApplication)
-                .OrderBy(one => one.FullName, StringComparer.Ordinal)
-            from state in claims.StatesOf(grainClass)
-            where state.Place is not (null or DataNames.Outside)
-            select FindState(grainClass, resolver.GetGrainType(grainClass), state);
+        var classes = services.GetRequiredService<IOptions<GrainTypeOptions>>().Value.Classes.Where(IsOfApplication);
+        List<DeclaredState?> states = [];
+        foreach (var grainClass in classes.OrderBy(one => one.FullName, StringComparer.Ordinal))
+        {
+            foreach (var state in claims.StatesOf(grainClass))
+            {
+                var grainType = resolver.GetGrainType(grainClass);
+                _names.Add(new StateAddress(grainType.ToString()!, state.Name, Provider: "").CatalogName);
+                if (state.Place is not (null or DataNames.Outside))
+                    states.Add(FindState(grainClass, grainType, state));
+            }
+        }
+
         return [.. states.OfType<DeclaredState>().DistinctBy(state => state.Address)];
     }
 
@@ -122,20 +139,34 @@ internal sealed partial class DeclaredContracts(IServiceProvider services, ILogg
         };
     }
 
-    /// <returns>Null if the state is not among these states.</returns>
-    private DeclaredContract? TryDescribe(DeclaredState state, DescribedStates states, CancellationToken cancellationToken)
+    private ProviderValues? ValuesOf(DeclaredState state)
+    {
+        var (kind, provider) = DataNames.Split(state.Place);
+        return state.HasFixedSerializer ? null : ProviderValues.Of(services, kind, provider);
+    }
+
+    /// <summary>True if its description runs <see cref="JsonExtensions"/>. The first answer stays.</summary>
+    private bool IsDeferred(DeclaredState state)
     {
         try
         {
-            var (kind, provider) = DataNames.Split(state.Place);
-            var values = state.HasFixedSerializer ? null : ProviderValues.Of(services, kind, provider);
-            var events = state.View is null ? [] : EventsOf(state.GrainClass, state.View);
-            var isDue = states == DescribedStates.All
-                || values?.JsonSettings is not { } settings
-                || (states == DescribedStates.Used && values.HasUsed(state.Stored))
-                || !(state.HasExtensions ??= JsonExtensions.AreIn(settings) || Extensions.AreNamedBy([state.Stored, .. events]));
-            if (!isDue)
-                return null;
+            return state.IsDeferred ??= ValuesOf(state)?.JsonSettings is { } settings
+                && (JsonExtensions.AreIn(settings) || Extensions.AreNamedBy([state.Stored, .. EventsOf(state)]));
+        }
+        catch (Exception error) when (error is not OutOfMemoryException)
+        {
+            // The description fails in the same way, and logs that.
+            state.IsDeferred = false;
+            return false;
+        }
+    }
+
+    private DeclaredContract Describe(DeclaredState state, CancellationToken cancellationToken)
+    {
+        try
+        {
+            var values = ValuesOf(state);
+            var events = EventsOf(state);
             if ((values is null ? Binary() : ReaderOf(values, state.Place)) is not { } reader)
                 return Opaque(state, state.Stored) with { OtherSerializer = values!.SerializerType };
             var type = events is []
@@ -192,7 +223,10 @@ internal sealed partial class DeclaredContracts(IServiceProvider services, ILogg
         /// <summary>The view of a journal whose events have the type <c>object</c>; otherwise null.</summary>
         public Type? View { get; init; }
 
-        /// <summary>True if its description runs <see cref="JsonExtensions"/>; null until that is known.</summary>
-        public bool? HasExtensions { get; set; }
+        /// <summary>Null until that is known.</summary>
+        public bool? IsDeferred { get; set; }
+
+        /// <summary>Null until it is described.</summary>
+        public DeclaredContract? Contract { get; set; }
     }
 }

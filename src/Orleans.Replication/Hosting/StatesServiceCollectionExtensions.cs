@@ -37,9 +37,11 @@ internal static class StatesServiceCollectionExtensions
         services.TryAddSingleton<BatchRoom>();
         services.TryAddSingleton<ClusterDeclarations>();
         services.TryAddSingleton<LeasedStates>();
-        services.TryAddSingleton(provider => new Strictness(
-            provider.GetRequiredService<IOptions<RaftReplicationOptions>>().Value.StrictGrains,
-            GrainsLog(provider)));
+        services.TryAddSingleton(provider =>
+        {
+            var options = provider.GetRequiredService<IOptions<RaftReplicationOptions>>().Value;
+            return new Strictness(options.StrictGrains, GrainsLog(provider)) { Permits = options.CatalogChanges };
+        });
         services.TryAddSingleton(provider => new LostMembers(SiloTime.Of(provider), GrainsLog(provider)));
         services.TryAddSingleton<TypeNameClient>();
         services.TryAddSingleton<INoteStore>(

@@ -69,6 +69,9 @@ internal static class ReplicationStages
     /// <summary>Start: each active silo of the membership table has answered, and this silo is not active yet.</summary>
     public const int AfterValidation = BeforeValidation + 2;
 
+    /// <summary>Start: judges the state contracts that need the application's startup tasks. The silo is active, but not ready.</summary>
+    public const int AfterStartupTasks = Last - 1;
+
     /// <summary>Stop: waits for the answers to forwarded calls.</summary>
     public const int ForwardedCalls = AfterDeactivations - 1;
 

@@ -2,6 +2,6 @@ public static class Silo
 {
     // The providers of the silo. Program.cs and the tests use this method. appsettings.json has the other options.
     public static void Configure(ISiloBuilder silo) =>
-        // Clustering, the grain directory, grain storage and reminders. StrictGrains refuses common ways to lose a write.
-        silo.UseRaft(options => options.StrictGrains = true);
+        // Clustering, the grain directory, grain storage and reminders.
+        silo.UseRaft();
 }

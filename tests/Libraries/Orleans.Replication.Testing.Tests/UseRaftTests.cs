@@ -17,10 +17,10 @@ public sealed class UseRaftTests
     [Fact]
     public async Task One_call_adds_the_providers_and_the_health_checks()
     {
-        await using var cluster = await DeployAsync(silo => silo.UseRaft(options => options.StrictGrains = true));
+        await using var cluster = await DeployAsync(silo => silo.UseRaft(options => options.StrictGrains = false));
 
         await AssertServesAsync(cluster);
-        Assert.True(cluster.Silos[0].ServiceProvider.GetRequiredService<IOptions<RaftReplicationOptions>>().Value.StrictGrains);
+        Assert.False(cluster.Silos[0].ServiceProvider.GetRequiredService<IOptions<RaftReplicationOptions>>().Value.StrictGrains);
     }
 
     [Fact]

@@ -16,11 +16,11 @@ public sealed class SuggestionTests
         rule => Assert.Equal(DiagnosticSeverity.Info, rule.DefaultSeverity));
 
     [Theory]
-    [InlineData(11, "t.Apply(to, w => w.Take(1)).Apply(to, w => w.Add(1));")]
-    [InlineData(11, "t.Apply(to, w => w.Take(1), out _);")]
-    [InlineData(11, "t.Apply(to, w => w.Copy());")]
-    [InlineData(11, "t.Apply(to, new Check());")]
-    [InlineData(11, "t.Apply(new DictionaryReference<int, int>(), new Check());")]
+    [InlineData(0, "t.Apply(to, w => w.Take(1)).Apply(to, w => w.Add(1));")]
+    [InlineData(0, "t.Apply(to, w => w.Take(1), out _);")]
+    [InlineData(0, "t.Apply(to, w => w.Copy());")]
+    [InlineData(0, "t.Apply(to, new Check());")]
+    [InlineData(0, "t.Apply(new DictionaryReference<int, int>(), new Check());")]
     [InlineData(0, "t.Apply(to, w => w.Take(1), out var taken).ApplyOrCancel(to, w => w.Take(1)).ApplyOrCancel(to, new Check());")]
     [InlineData(3, "t.ApplyOrCancel(to, w => w.Cents > 0);")]
     [InlineData(12, "await own.UpdateAsync(async w => { if (w.Cents > 0) return w; await Task.Yield(); n = 1; return w; });")]

@@ -34,9 +34,15 @@ public sealed class TemplateTests : IDisposable
 
         await File.WriteAllTextAsync(Path.Combine(_folder.FullName, "Shop", "Habits.cs"), """
             using Orleans.Replication;
-            class Mover { public object Run(StateReference<Stock> from) => new GroupTransaction().Apply(from, s => s.Reserve(1)); }
+            class Mover
+            {
+                public async Task Run(IReplicationGroup group, StateReference<Stock> from)
+                {
+                    await group.TransactAsync(new GroupTransaction().ApplyOrCancel(from, s => s.Reserve(1)));
+                }
+            }
             """);
-        Assert.Contains("warning ORLREP011", await DotnetAsync("build", "Shop/Shop.csproj", "--no-restore"), StringComparison.Ordinal);
+        Assert.Contains("warning ORLREP017", await DotnetAsync("build", "Shop/Shop.csproj", "--no-restore"), StringComparison.Ordinal);
 
         var grain = Path.Combine(_folder.FullName, "Shop", "StockGrain.cs");
         await File.WriteAllTextAsync(

@@ -19,7 +19,7 @@ public sealed class PaddedGrain([ReplicatedState("padded")] IReplicatedState<Pad
     {
         var padding = new byte[bytes];
         new Random(1).NextBytes(padding);
-        return state.WriteAsync(new PaddedState { Padding = padding }).AsTask();
+        return state.OverwriteAsync(new PaddedState { Padding = padding }).AsTask();
     }
 
     /// <inheritdoc/>

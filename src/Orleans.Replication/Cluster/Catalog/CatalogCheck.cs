@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
+using Orleans.Replication.Cluster.Contracts;
 using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
@@ -47,6 +48,7 @@ internal sealed partial class CatalogCheck(
     private static readonly TimeSpan Precedence = TimeSpan.FromSeconds(10);
 
     private readonly ILogger _logger = loggers.CreateLogger(LogCategories.Catalog);
+    private readonly RecordSearch _records = new(routes, time);
 
     /// <summary>The permits that could not be used, with the reason.</summary>
     private readonly ConcurrentDictionary<string, string> _refused = [];
@@ -112,9 +114,10 @@ internal sealed partial class CatalogCheck(
         while (_hasBegun)
         {
             var catalog = await routes.ReadCatalogAsync(CancellationToken.None).ConfigureAwait(false);
-            WarnOfNewSerializers(catalog);
+            var switches = await FindNewSerializersAsync(catalog).ConfigureAwait(false);
             var canWrite = CanWrite(catalog);
             var (conflicts, writes, isComplete) = Compare(catalog, canWrite);
+            conflicts = [.. conflicts, .. switches];
             _hasUnwritten = !isComplete || (conflicts.Count == 0 && writes.Count > 0);
             if (conflicts.Count == 0 && writes.Count > 0 && canWrite && await TryWriteAsync(catalog, writes).ConfigureAwait(false))
                 continue;
@@ -127,17 +130,27 @@ internal sealed partial class CatalogCheck(
         }
     }
 
-    /// <summary>Only warns, because an application's new serializer may read the former format too.</summary>
-    private void WarnOfNewSerializers(CatalogContent catalog)
+    /// <summary>Returns a conflict for each provider with data that gets a serializer which it has never had.</summary>
+    private async Task<List<CatalogConflict>> FindNewSerializersAsync(CatalogContent catalog)
     {
-        foreach (var claim in claims.Own)
+        List<CatalogConflict> conflicts = [];
+
+        // The records that appear after the agreement may be this silo's own.
+        foreach (var claim in _hasAgreed ? [] : claims.Own)
         {
-            var entry = catalog.Find(claim.Name);
-            if (entry is null || !CatalogRules.ChangesSerializer(entry, claim) || Data?.IsEmpty(catalog.Locate(entry)) == true)
+            if (catalog.Find(claim.Name) is not { } entry || !CatalogRules.ChangesSerializer(entry, claim))
                 continue;
-            if (_warned.TryAdd(claim.Name, true))
-                LogNewSerializer(claim.Name, claim.Serializers[0], entry.Serializers);
+            var conflict = new CatalogConflict(claim, entry.Places, entry.Generation) { FormerSerializers = entry.Serializers };
+            if (options.Value.CatalogChanges.Contains(conflict.Permit) || Data?.IsEmpty(catalog.Locate(entry)) == true
+                || !await _records.MayHaveAnyAsync(claim.Name, CancellationToken.None).ConfigureAwait(false))
+                continue;
+            if (options.Value.RefuseBreakingChanges)
+                conflicts.Add(conflict);
+            else if (_warned.TryAdd(claim.Name, true))
+                LogNewSerializer(conflict);
         }
+
+        return conflicts;
     }
 
     private void Refuse(IReadOnlyList<CatalogConflict> conflicts)
@@ -268,11 +281,8 @@ internal sealed partial class CatalogCheck(
     [LoggerMessage(Level = LogLevel.Warning, Message = "'{Name}' and later names cannot be added to the catalog, so they are not checked. {Reason}")]
     private partial void LogNotRegistered(string name, string reason);
 
-    [LoggerMessage(Level = LogLevel.Warning, Message =
-        "'{Name}' has the serializer {Serializer} on this silo, but it has used {Former} so far. Stored data is not converted, so "
-        + "grains may fail to read it. Unless the new serializer reads that data, undo the change of UseBinarySerializer, "
-        + "SerializerKey or GrainStorageSerializer.")]
-    private partial void LogNewSerializer(string name, string serializer, IEnumerable<string> former);
+    [LoggerMessage(Level = LogLevel.Warning, Message = "{Conflict}")]
+    private partial void LogNewSerializer(CatalogConflict conflict);
 
     [LoggerMessage(Level = LogLevel.Information, Message =
         "The catalog could not be read within {Timeout}. The silo starts, and compares its settings when the group 'default' answers.")]

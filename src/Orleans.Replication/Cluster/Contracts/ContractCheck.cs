@@ -1,6 +1,10 @@
+using System.Collections.Concurrent;
+using System.Diagnostics.CodeAnalysis;
+using System.Text;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
+using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Model;
@@ -11,13 +15,14 @@ using Orleans.Runtime;
 namespace Orleans.Replication.Cluster.Contracts;
 
 /// <summary>
-/// Decides when a silo compares its state contracts with those of the cluster, and when it notes them. Without
-/// <see cref="RaftReplicationOptions.RefuseBreakingChanges"/>, all of that runs in the background.
+/// Decides when a silo compares its state contracts with those of the cluster, and when it notes them. Each state is judged once,
+/// before this build uses it. <see cref="RaftReplicationOptions.RefuseBreakingChanges"/> only decides what a break does.
 /// </summary>
 /// <remarks>
-/// Without that option, no code of the application may run early because of a contract. So a state with
-/// <see cref="JsonExtensions"/> is deferred: it is noted after the silo has started and has used it, or at the stop.
+/// No code of the application may run early because of a contract. So a state with <see cref="JsonExtensions"/> is deferred: it
+/// is judged after the startup tasks, or at an earlier use. All other states are judged before the silo changes anything.
 /// </remarks>
+[SuppressMessage("Design", "CA1001", Justification = "The semaphore has no handle, and grains may use it during the disposal.")]
 internal sealed partial class ContractCheck(
     IDeclaredContracts declared,
     ContractNoting noting,
@@ -31,38 +36,29 @@ internal sealed partial class ContractCheck(
     /// <summary>How long a stop waits for a last attempt to note. A short run leaves records too.</summary>
     private static readonly TimeSpan StopWait = TimeSpan.FromSeconds(3);
 
-    /// <summary>How often the silo looks whether it has used a deferred state, or whether an empty state has a record.</summary>
+    /// <summary>How often the silo looks whether a deferred state was admitted, or whether an empty state has a record.</summary>
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
 
     private readonly ILogger _logger = loggers.CreateLogger(LogCategories.Catalog).WithPrintableText();
-    private volatile Phase _phase = options.Value.RefuseBreakingChanges ? Phase.Unjudged : Phase.Admitted;
 
-    /// <summary>The steps of a start. The phase only rises.</summary>
-    private enum Phase
-    {
-        Unjudged,
+    /// <summary>The states that this build may use. Only these are noted in the background.</summary>
+    private readonly ConcurrentDictionary<StateAddress, DeclaredContract> _admitted = [];
 
-        /// <summary>The replica of this silo shows a break. The build may still pass, if that state has no record.</summary>
-        Suspect,
+    /// <summary>What the replica of this silo shows for a state. With a break, the build may still pass if there is no record.</summary>
+    private readonly ConcurrentDictionary<StateAddress, bool> _hasBreak = [];
 
-        /// <summary>The replica of this silo shows no break, so the silo may run operations as a leader.</summary>
-        MayLead,
-
-        /// <summary>The build is not refused for its contracts.</summary>
-        Admitted,
-
-        /// <summary>The catalog has accepted the silo too, so its grains may store states.</summary>
-        Serving,
-
-        /// <summary>All startup tasks have run.</summary>
-        Started,
-    }
+    /// <summary>Held during each call of <see cref="ContractNoting"/> that asks the leader.</summary>
+    private readonly SemaphoreSlim _turn = new(1);
+    private volatile bool _arePlainAdmitted;
+    private volatile bool _areAllAdmitted;
 
     /// <inheritdoc/>
     /// <remarks>A leader has all noted contracts, so it needs no request. It cannot ask whether a state has records.</remarks>
-    public string? Refusal => MayLead()
+    public string? Refusal => _arePlainAdmitted || !Refuses || MayDecode(declared.Describe(DescribedStates.Plain, CancellationToken.None))
         ? null
         : "The leader is starting with a build that may misread stored states. Retry in a moment.";
+
+    public bool HasDeferredStates => _arePlainAdmitted && !_areAllAdmitted;
 
     /// <summary>Describes the breaks of the current contracts that nobody has accepted, from the replica of this silo.</summary>
     public IEnumerable<string> OpenBreaks =>
@@ -70,45 +66,104 @@ internal sealed partial class ContractCheck(
         where state.Value.Break is not null
         select ContractRules.Describe(state.Key, state.Value.Break!);
 
-    private DescribedStates Due => options.Value.RefuseBreakingChanges ? DescribedStates.All
-        : _phase == Phase.Started ? DescribedStates.Used
-        : DescribedStates.Plain;
+    private bool Refuses => options.Value.RefuseBreakingChanges;
 
-    /// <summary>Adds the background work. <c>CatalogWatch</c> calls the two steps of the start.</summary>
+    private List<DeclaredContract> Admitted => [.. _admitted.Values.OrderBy(own => own.Hash)];
+
+    /// <summary>Adds the background work, and the step for deferred states. <c>CatalogWatch</c> calls the two earlier steps.</summary>
     public void Participate(ISiloLifecycle lifecycle, LifecycleLoops loops)
     {
         // Many classes take a moment, which the replicas need anyway to open.
-        if (options.Value.RefuseBreakingChanges)
-            loops.Subscribe(lifecycle, "description of state contracts", ReplicationStages.BesideHost, DescribeAsync);
-        lifecycle.Subscribe(nameof(ContractCheck), ReplicationStages.Accepted, _ => EnterAsync(Phase.Serving), NoteAtStopAsync);
+        loops.Subscribe(lifecycle, "description of state contracts", ReplicationStages.BesideHost, DescribeAsync);
+        lifecycle.Subscribe(nameof(ContractCheck), ReplicationStages.Accepted, _ => Task.CompletedTask, NoteAtStopAsync);
         loops.Subscribe(lifecycle, "noting of state contracts", ReplicationStages.ContractNoting, RunAsync);
-        lifecycle.Subscribe("use of state contracts", ServiceLifecycleStage.Last, _ => EnterAsync(Phase.Started));
+        lifecycle.Subscribe("deferred state contracts", ReplicationStages.AfterStartupTasks, AdmitDeferredAsync);
 
-        Task DescribeAsync(CancellationToken stopping) => Task.FromResult(declared.Describe(Due, stopping));
-
-        Task EnterAsync(Phase phase) => Task.FromResult(_phase = phase);
+        Task DescribeAsync(CancellationToken stopping) => Task.FromResult(declared.Describe(DescribedStates.Plain, stopping));
     }
 
     /// <summary>
     /// The step before the silo creates or changes anything. A build that has not served waits for a leader. Idempotent.
     /// </summary>
     /// <exception cref="ReplicationConfigurationException">The build has a break.</exception>
-    public async Task RefuseAsync(CancellationToken cancellationToken)
+    public Task RefuseAsync(CancellationToken cancellationToken) =>
+        RefuseAsync(declared.Describe(DescribedStates.Plain, cancellationToken), waits: true, cancellationToken);
+
+    /// <summary>The step after the catalog has accepted the silo. A failure to note does not stop the start.</summary>
+    /// <exception cref="ReplicationConfigurationException">Another build was noted meanwhile, and this one has a break.</exception>
+    public async Task AdmitAsync(CancellationToken cancellationToken)
     {
-        if (_phase >= Phase.Admitted)
+        var plain = declared.Describe(DescribedStates.Plain, cancellationToken);
+        await AdmitAsync(plain, cancellationToken).ConfigureAwait(false);
+
+        // A standby outside Orleans runs no startup task and no grain, so it neither can nor must describe a deferred state.
+        _areAllAdmitted = plain.Count == declared.Count || options.Value.StaysOutOfOrleans;
+        _arePlainAdmitted = true;
+        foreach (var problem in ContractRules.FindUnchecked(plain))
+            LogUnchecked(Refuses ? LogLevel.Warning : LogLevel.Information, problem);
+    }
+
+    public bool MayDecode(GrainType grainType) => _areAllAdmitted || !Refuses || MayDecode(StatesOf(grainType, CancellationToken.None));
+
+    public Task BeforeUseAsync(GrainType grainType, CancellationToken cancellationToken) =>
+        _areAllAdmitted ? Task.CompletedTask : AdmitEarlyAsync(grainType, cancellationToken);
+
+    private IReadOnlyList<DeclaredContract> StatesOf(GrainType grainType, CancellationToken cancellationToken) =>
+        declared.DescribeGrain(Encoding.UTF8.GetString(DataNames.WithoutArguments(grainType.AsSpan())), cancellationToken);
+
+    private List<DeclaredContract> Unadmitted(IEnumerable<DeclaredContract> states) =>
+        [.. states.Where(own => !_admitted.ContainsKey(own.Address))];
+
+    private bool MayDecode(IReadOnlyList<DeclaredContract> states)
+    {
+        var open = Unadmitted(states);
+        if (open.Exists(own => !_hasBreak.ContainsKey(own.Address)) && noting.Local is { Version: > 0 } noted)
+            open.ForEach(own => _hasBreak.TryAdd(own.Address, noting.HasBreak(own, noted)));
+        return !open.Exists(own => _hasBreak.GetValueOrDefault(own.Address));
+    }
+
+    /// <summary>A refusal fails only this use. <see cref="AdmitDeferredAsync"/> finds the same break, and ends the start.</summary>
+    private async Task AdmitEarlyAsync(GrainType grainType, CancellationToken cancellationToken)
+    {
+        var states = StatesOf(grainType, cancellationToken);
+        await RefuseAsync(states, waits: false, cancellationToken).ConfigureAwait(false);
+        await AdmitAsync(states, cancellationToken).ConfigureAwait(false);
+    }
+
+    private async Task AdmitDeferredAsync(CancellationToken cancellationToken)
+    {
+        if (_areAllAdmitted)
             return;
-        var own = declared.Describe(Due, cancellationToken);
-        if (noting.HasServed(own))
-            _phase = Phase.Admitted;
+        var states = declared.Describe(DescribedStates.All, cancellationToken);
+        await RefuseAsync(states, waits: true, cancellationToken).ConfigureAwait(false);
+        await AdmitAsync(states, cancellationToken).ConfigureAwait(false);
+        _areAllAdmitted = true;
+    }
+
+    /// <summary>Admits states whose contracts have served. That needs no leader, so a restart and a rollback never wait.</summary>
+    /// <returns>The states that are still to be judged.</returns>
+    private List<DeclaredContract> AdmitIfServed(IReadOnlyList<DeclaredContract> states)
+    {
+        var open = Unadmitted(states);
+        if (open.Count > 0 && !noting.HasServed(open))
+            return open;
+        open.ForEach(own => _admitted[own.Address] = own);
+        return [];
+    }
+
+    private async Task RefuseAsync(IReadOnlyList<DeclaredContract> states, bool waits, CancellationToken cancellationToken)
+    {
+        if (!Refuses || AdmitIfServed(states) is [])
+            return;
         var hasLogged = false;
-        for (var pause = Pauses.First; _phase < Phase.Admitted; pause = Pauses.After(pause))
+        for (var pause = Pauses.First; ; pause = Pauses.After(pause))
         {
             try
             {
-                await noting.RefuseAsync(own, cancellationToken).ConfigureAwait(false);
+                await InTurnAsync(() => noting.RefuseAsync(Unadmitted(states), cancellationToken), cancellationToken).ConfigureAwait(false);
                 return;
             }
-            catch (ReplicationUnavailableException error)
+            catch (ReplicationUnavailableException error) when (waits)
             {
                 if (!hasLogged && pause >= TimeSpan.FromSeconds(1))
                 {
@@ -122,47 +177,56 @@ internal sealed partial class ContractCheck(
         }
     }
 
-    /// <summary>The last step before the silo serves. A failure to note does not stop the start.</summary>
-    /// <exception cref="ReplicationConfigurationException">Another build was noted meanwhile, and this one has a break.</exception>
-    public async Task AdmitAsync(CancellationToken cancellationToken)
+    /// <summary>Notes new contracts before their first record exists. Without a leader, the background does that later.</summary>
+    private async Task AdmitAsync(IReadOnlyList<DeclaredContract> states, CancellationToken cancellationToken)
     {
-        if (!options.Value.RefuseBreakingChanges)
+        if (AdmitIfServed(states) is not [_, ..] open)
             return;
-        var own = declared.Describe(Due, cancellationToken);
-        if (_phase < Phase.Admitted)
-        {
-            await noting.TryNoteAsync(own, mayRefuse: true, cancellationToken).ConfigureAwait(false);
-            noting.AddToFolder(own);
-            _phase = Phase.Admitted;
-        }
-
-        foreach (var problem in ContractRules.FindUnchecked(own))
-            LogUnchecked(problem);
+        if (noting.HasLeader)
+            await InTurnAsync(() => noting.TryNoteAsync(open, Refuses, cancellationToken), cancellationToken).ConfigureAwait(false);
+        open.ForEach(own => _admitted[own.Address] = own);
+        AddToFolder();
     }
 
-    private bool MayLead()
+    private void AddToFolder()
     {
-        if (_phase == Phase.Unjudged && noting.Local is { Version: > 0 } noted)
-        {
-            var hasBreak = noting.HasBreak(declared.Describe(Due, CancellationToken.None), noted);
-            Interlocked.CompareExchange(ref _phase, hasBreak ? Phase.Suspect : Phase.MayLead, Phase.Unjudged);
-        }
+        var admitted = Admitted;
+        noting.AddToFolder(admitted, isWholeBuild: admitted.Count == declared.Count);
+    }
 
-        return _phase != Phase.Suspect;
+    private async Task InTurnAsync(Func<Task> step, CancellationToken cancellationToken)
+    {
+        await _turn.WaitAsync(cancellationToken).ConfigureAwait(false);
+        try
+        {
+            await step().ConfigureAwait(false);
+        }
+        finally
+        {
+            _turn.Release();
+        }
     }
 
     private async Task RunAsync(CancellationToken stopping)
     {
         for (var pause = Pauses.First; ; pause = Pauses.After(pause))
         {
-            var own = declared.Describe(Due, stopping);
-            noting.AddToFolder(own);
-            var isNoted = await noting.TryNoteAsync(own, mayRefuse: false, stopping).ConfigureAwait(false);
-            if (isNoted && noting.Waived.Count > 0)
-                await ReviewWaivedAsync(stopping).ConfigureAwait(false);
-            if (isNoted && noting.Waived.Count == 0 && declared.IsComplete)
+            var isWholeBuild = _areAllAdmitted;
+            var isNoted = false;
+            var isWatching = false;
+            AddToFolder();
+            await InTurnAsync(NoteAsync, stopping).ConfigureAwait(false);
+            if (isNoted && isWholeBuild && !isWatching)
                 return;
             await Task.Delay(isNoted ? Interval : pause, time, stopping).ConfigureAwait(false);
+
+            async Task NoteAsync()
+            {
+                isNoted = await noting.TryNoteAsync(Admitted, mayRefuse: false, stopping).ConfigureAwait(false);
+                if (isNoted && noting.Waived.Count > 0)
+                    await ReviewWaivedAsync(stopping).ConfigureAwait(false);
+                isWatching = noting.Waived.Count > 0;
+            }
         }
     }
 
@@ -174,32 +238,28 @@ internal sealed partial class ContractCheck(
         await noting.ReviewWaivedAsync(settled, stopping).ConfigureAwait(false);
     }
 
-    /// <summary>Runs after <see cref="RunAsync"/> has ended. A silo whose start has failed describes no deferred state.</summary>
+    /// <summary>Runs after <see cref="RunAsync"/> has ended.</summary>
     private async Task NoteAtStopAsync(CancellationToken stopping)
     {
-        if (_phase < Phase.Serving)
-            return;
         using var deadline = new CancellationTokenSource(StopWait, time);
         using var either = CancellationTokenSource.CreateLinkedTokenSource(deadline.Token, stopping);
         var limit = either.Token;
-        await Task.Run(NoteAsync, limit).WaitAsync(limit).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await Task.Run(() => InTurnAsync(NoteAsync, limit), limit).WaitAsync(limit).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
         async Task NoteAsync()
         {
-            var own = declared.Describe(_phase == Phase.Started ? DescribedStates.All : Due, limit);
-            limit.ThrowIfCancellationRequested();
-            noting.AddToFolder(own);
+            AddToFolder();
 
             // The majority may have stopped already, so only news are worth a wait.
-            if (noting.HasNews(own))
-                await noting.TryNoteAsync(own, mayRefuse: false, limit).ConfigureAwait(false);
+            if (noting.HasNews(Admitted))
+                await noting.TryNoteAsync(Admitted, mayRefuse: false, limit).ConfigureAwait(false);
         }
     }
 
     [LoggerMessage(Level = LogLevel.Information, Message =
-        "This build has not served yet. With RefuseBreakingChanges, it waits for a leader to compare its state contracts. {Reason}")]
+        "This build has not served yet, so it waits for a leader to compare its state contracts. {Reason}")]
     private partial void LogWaiting(string reason);
 
-    [LoggerMessage(Level = LogLevel.Warning, Message = "RefuseBreakingChanges is set. {Problem}")]
-    private partial void LogUnchecked(string problem);
+    [LoggerMessage(Message = "{Problem}")]
+    private partial void LogUnchecked(LogLevel level, string problem);
 }

@@ -12,10 +12,11 @@ namespace Orleans.Replication.Cluster.Contracts;
 
 /// <summary>
 /// Judges the contracts of this build by those in the cluster, and notes each of them once for each start.
-/// <see cref="ContractCheck"/> decides when, and calls one method that notes at a time.
+/// <see cref="ContractCheck"/> decides when, and calls one method that asks the leader at a time.
 /// </summary>
 /// <param name="host">Null on a silo without a replica.</param>
 internal sealed partial class ContractNoting(
+    IDeclaredContracts declared,
     DataRoutes routes,
     TriggerNoting triggers,
     IOptions<RaftReplicationOptions> options,
@@ -30,6 +31,7 @@ internal sealed partial class ContractNoting(
 
     private readonly ILogger _logger = loggers.CreateLogger(LogCategories.Catalog).WithPrintableText();
     private readonly ServedContracts? _folder = host is null ? null : new(options.Value.DataDirectory);
+    private readonly RecordSearch _records = new(routes, time);
     private readonly HashSet<StateAddress> _reported = [];
     private readonly HashSet<StateAddress> _warnedOfReturn = [];
     private readonly HashSet<TriggerNote> _warnedOfTriggers = [];
@@ -40,16 +42,18 @@ internal sealed partial class ContractNoting(
     /// <summary>The breaks that did not count, because their states had no record.</summary>
     private readonly Dictionary<StateAddress, ContractVerdict> _waived = [];
 
-    /// <summary>The stamp of each record when this start had noted its first states; null until then.</summary>
-    private Dictionary<StateAddress, long>? _atStart;
-    private int _notedCount;
-    private int _inFolderCount;
+    /// <summary>The states that this start has noted; null until its first success, which also begins the table.</summary>
+    private HashSet<StateAddress>? _noted;
 
     /// <summary>The states whose breaks did not count, because they had no record.</summary>
     public IReadOnlyList<StateAddress> Waived => [.. _waived.Keys];
 
     /// <summary>The contracts in the replica of this silo; none without a replica.</summary>
     public NotedContracts Local => ContractTable.ReadLocal(Replica);
+
+    public bool HasLeader => Group.HasLeader;
+
+    private RenamedStates Renames => field ??= new(declared, routes, _records, _folder);
 
     private RaftGroup? Replica => host?.Find(ReplicationGroups.Default);
 
@@ -68,18 +72,13 @@ internal sealed partial class ContractNoting(
     }
 
     /// <summary>True if a contract that has not served has a break. Assumes that each state has records.</summary>
-    public bool HasBreak(IReadOnlyList<DeclaredContract> states, NotedContracts noted)
-    {
-        var unknown = states.Where(own => !ContractRules.HasServed(noted.States.GetValueOrDefault(own.Address), own.Hash));
-        return FindRefused(AddBreaks(Judge(unknown, noted), triggers.FindDropped(noted))).Count > 0;
-    }
-
-    /// <summary>True if this start has noted all states of a result of <see cref="IDeclaredContracts.Describe"/>.</summary>
-    public bool HasNoted(IReadOnlyList<DeclaredContract> described) => _atStart is not null && _notedCount == described.Count;
+    public bool HasBreak(DeclaredContract own, NotedContracts noted) =>
+        !ContractRules.HasServed(noted.States.GetValueOrDefault(own.Address), own.Hash)
+        && FindRefused(AddBreaks(Judge([own], noted), triggers.FindDropped(noted))).Count > 0;
 
     /// <summary>True if the replica of this silo shows that the cluster lacks something of the states that are not noted yet.</summary>
-    public bool HasNews(IReadOnlyList<DeclaredContract> described) =>
-        !HasNoted(described) && (host is null || Judge(described.Skip(_notedCount), Local).Exists(one => one.Merged is not null));
+    public bool HasNews(IReadOnlyList<DeclaredContract> states) =>
+        Unnoted(states) is [_, ..] left && (host is null || Judge(left, Local).Exists(one => one.Merged is not null));
 
     /// <summary>Asks the leader, and writes nothing.</summary>
     /// <exception cref="ReplicationConfigurationException">The build has a break.</exception>
@@ -88,13 +87,12 @@ internal sealed partial class ContractNoting(
         JudgeAsync(states, mayRefuse: true, cancellationToken);
 
     /// <summary>Records in the data folder that these contracts serve. A failure is only logged.</summary>
-    public void AddToFolder(IReadOnlyList<DeclaredContract> described)
+    /// <param name="isWholeBuild">False while deferred states are missing.</param>
+    public void AddToFolder(IReadOnlyList<DeclaredContract> states, bool isWholeBuild)
     {
         try
         {
-            if (described.Count > _inFolderCount)
-                _folder?.Add([.. described.Select(own => own.Hash)]);
-            _inFolderCount = described.Count;
+            _folder?.Add([.. states.Select(own => own.Hash)], isWholeBuild);
         }
         catch (Exception error) when (error is IOException or UnauthorizedAccessException)
         {
@@ -102,22 +100,21 @@ internal sealed partial class ContractNoting(
         }
     }
 
-    /// <summary>Notes those of the described states that this start has not noted yet.</summary>
+    /// <summary>Notes those of these states that this start has not noted yet.</summary>
     /// <param name="mayRefuse">True while the silo does not serve.</param>
     /// <returns>False if a later attempt may succeed.</returns>
     /// <exception cref="ReplicationConfigurationException">The build has a break, and may be refused.</exception>
-    public async Task<bool> TryNoteAsync(IReadOnlyList<DeclaredContract> described, bool mayRefuse, CancellationToken cancellationToken)
+    public async Task<bool> TryNoteAsync(IReadOnlyList<DeclaredContract> states, bool mayRefuse, CancellationToken cancellationToken)
     {
-        if (HasNoted(described))
+        // A state is noted only once. Otherwise two builds that start at once could take turns for ever.
+        var left = Unnoted(states);
+        if (_noted is not null && left.Count == 0)
             return true;
-        var noted = NotedContracts.Empty;
         try
         {
-            // A state is noted only once. Otherwise two builds that start at once could take turns for ever.
-            var left = described.Skip(_notedCount).ToList();
             while (true)
             {
-                (noted, var verdicts, var judged) = await JudgeAsync(left, mayRefuse, cancellationToken).ConfigureAwait(false);
+                var (noted, verdicts, judged) = await JudgeAsync(left, mayRefuse, cancellationToken).ConfigureAwait(false);
 
                 // A silo without a replica does not know the cluster version. The silos with replicas begin the table.
                 if (host is null && noted.Version == 0 && verdicts.Count > 0)
@@ -140,8 +137,8 @@ internal sealed partial class ContractNoting(
             LogNotNoted(error.Message);
         }
 
-        _atStart ??= noted.States.ToDictionary(state => state.Key, state => state.Value.Stamp);
-        _notedCount = described.Count;
+        _noted ??= [];
+        _noted.UnionWith(states.Select(own => own.Address));
         _verdicts.Clear();
         return true;
     }
@@ -152,8 +149,8 @@ internal sealed partial class ContractNoting(
     {
         try
         {
-            var states = _waived.Values.Select(verdict => verdict.Own).ToList();
-            var found = await new RecordSearch(routes, time).SearchAsync(states, cancellationToken).ConfigureAwait(false);
+            var states = _waived.Values.Select(verdict => (verdict.Own.Address, verdict.Own.Place)).ToList();
+            var found = await _records.SearchAsync(states, cancellationToken).ConfigureAwait(false);
             foreach (var (address, hasRecord) in found)
             {
                 var isDone = hasRecord ? await TryOpenAsync(_waived[address], cancellationToken).ConfigureAwait(false) : settled.Contains(address);
@@ -194,13 +191,11 @@ internal sealed partial class ContractNoting(
         return (await Group.ProposeAsync(command, cancellationToken).ConfigureAwait(false)).Status == CommandStatus.Ok;
     }
 
+    private List<DeclaredContract> Unnoted(IEnumerable<DeclaredContract> states) =>
+        [.. states.Where(own => _noted?.Contains(own.Address) != true)];
+
     private List<ContractVerdict> Judge(IEnumerable<DeclaredContract> states, NotedContracts noted) =>
-    [
-        .. from own in states
-           let state = noted.States.GetValueOrDefault(own.Address)
-           where !IsReplaced(own, state)
-           select Judge(own, state),
-    ];
+        [.. states.Select(own => Judge(own, noted.States.GetValueOrDefault(own.Address)))];
 
     private ContractVerdict Judge(DeclaredContract own, NotedContract? noted)
     {
@@ -208,13 +203,6 @@ internal sealed partial class ContractNoting(
             _verdicts[own.Address] = verdict = ContractRules.Judge(own, noted, Permits);
         return verdict;
     }
-
-    /// <summary>
-    /// True if a deferred contract is known, and another silo has noted its state since this start. In a rollout, an old silo
-    /// that notes late would otherwise look like a rollback.
-    /// </summary>
-    private bool IsReplaced(DeclaredContract own, NotedContract? noted) =>
-        _atStart is not null && ContractRules.HasServed(noted, own.Hash) && noted!.Stamp != _atStart.GetValueOrDefault(own.Address);
 
     /// <summary>A contract that has served from this folder is never refused, also if the cluster has not noted it.</summary>
     private List<ContractVerdict> FindRefused(List<ContractVerdict> verdicts)
@@ -229,8 +217,8 @@ internal sealed partial class ContractNoting(
         var noted = await ContractTable.ReadAsync(Group, cancellationToken).ConfigureAwait(false);
         var judged = await triggers.JudgeAsync(noted, states, cancellationToken).ConfigureAwait(false);
         var verdicts = AddBreaks(Judge(states, noted), judged.Where(one => one.IsDroppedEarly).Select(one => one.Trigger));
-        var broken = verdicts.Where(verdict => verdict.Break is not null).Select(verdict => verdict.Own).ToList();
-        var found = await new RecordSearch(routes, time).SearchAsync(broken, cancellationToken).ConfigureAwait(false);
+        var broken = verdicts.Where(verdict => verdict.Break is not null).Select(verdict => (verdict.Own.Address, verdict.Own.Place));
+        var found = await _records.SearchAsync([.. broken], cancellationToken).ConfigureAwait(false);
         for (var i = 0; i < verdicts.Count; i++)
         {
             // A doubt counts as a record.
@@ -240,13 +228,24 @@ internal sealed partial class ContractNoting(
             verdicts[i] = ContractRules.WithoutRecords(verdicts[i]);
         }
 
+        verdicts = await AddRenamesAsync(verdicts, noted, cancellationToken).ConfigureAwait(false);
         if (!mayRefuse || FindRefused(verdicts) is not [_, ..] refused)
             return (noted, verdicts, judged);
         var breaks = refused.Select((one, i) => ContractRules.Describe(one.Own.Address, one.Break!, Permits.Count + i));
         throw new ReplicationConfigurationException(
             $"This silo does not start, because of {nameof(RaftReplicationOptions.RefuseBreakingChanges)}. "
-            + "Its build has stored no state. Return to the former build, or correct the classes."
+            + "Its build has stored none of these states. Return to the former build, or correct the classes."
             + string.Concat(breaks.Select(text => Environment.NewLine + UserText.Printable(text))));
+    }
+
+    private async Task<List<ContractVerdict>> AddRenamesAsync(
+        List<ContractVerdict> verdicts, NotedContracts noted, CancellationToken cancellationToken)
+    {
+        var added = verdicts.Where(one => one.Noted is null && !Permits.Contains(one.Own.Permit)).Select(one => one.Own);
+        var renamed = await Renames.FindAsync([.. added], noted, cancellationToken).ConfigureAwait(false);
+        return verdicts.ConvertAll(verdict => renamed.TryGetValue(verdict.Own.Address, out var former)
+            ? verdict with { Break = new(verdict.Own.Hash, verdict.Own.Permit, ContractRules.DescribeRename(former)) }
+            : verdict);
     }
 
     /// <summary>Returns the changes that fit into one command, and warns of the open breaks.</summary>

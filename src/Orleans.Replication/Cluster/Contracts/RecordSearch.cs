@@ -5,24 +5,25 @@ using Orleans.Replication.Serialization.Contracts;
 
 namespace Orleans.Replication.Cluster.Contracts;
 
-/// <summary>Asks the groups whether a declared state has any record.</summary>
+/// <summary>Asks the groups whether a state or a provider has any record.</summary>
 internal sealed class RecordSearch(DataRoutes routes, [SiloClock] TimeProvider time)
 {
     /// <summary>The time for all states together.</summary>
     private static readonly TimeSpan Limit = TimeSpan.FromSeconds(5);
 
     /// <summary>Returns for each state whether it may have a record. Leaves out a state whose groups have not answered.</summary>
+    /// <param name="states">Each with the name of its provider in the catalog.</param>
     public async Task<Dictionary<StateAddress, bool>> SearchAsync(
-        IReadOnlyList<DeclaredContract> states, CancellationToken cancellationToken)
+        IReadOnlyList<(StateAddress Address, string Place)> states, CancellationToken cancellationToken)
     {
         Dictionary<StateAddress, bool> found = [];
         using var deadline = new CancellationTokenSource(Limit, time);
         using var either = CancellationTokenSource.CreateLinkedTokenSource(deadline.Token, cancellationToken);
-        foreach (var state in states)
+        foreach (var (address, place) in states)
         {
             try
             {
-                found[state.Address] = !await IsEmptyAsync(state, either.Token).ConfigureAwait(false);
+                found[address] = !await IsEmptyAsync(address, place, either.Token).ConfigureAwait(false);
             }
             catch (Exception error) when (error is ReplicationException or ArgumentException or OperationCanceledException)
             {
@@ -34,14 +35,22 @@ internal sealed class RecordSearch(DataRoutes routes, [SiloClock] TimeProvider t
         return found;
     }
 
-    private async Task<bool> IsEmptyAsync(DeclaredContract state, CancellationToken cancellationToken)
+    /// <summary>False only if a provider certainly has no record.</summary>
+    public async Task<bool> MayHaveAnyAsync(string provider, CancellationToken cancellationToken)
+    {
+        var all = new StateAddress(GrainType: "", StateName: "", provider);
+        var found = await SearchAsync([(all, provider)], cancellationToken).ConfigureAwait(false);
+        return found.GetValueOrDefault(all, true);
+    }
+
+    private async Task<bool> IsEmptyAsync(StateAddress state, string provider, CancellationToken cancellationToken)
     {
         var catalog = await routes.ReadCatalogAsync(cancellationToken).ConfigureAwait(false);
-        var range = DataRange.Of(state.Place, state.Address.GrainType, state.Address.StateName);
+        var range = DataRange.Of(provider, state.GrainType, state.StateName);
 
         // During a migration, records can wait in another store, or under other keys.
-        if (range?.Sample is not { } sample || catalog.PlaceOf(state.Place) is not { } place
-            || catalog.Find(DataNames.Of(DataNames.MoveIn, state.Place)) is not null)
+        if (range?.Sample is not { } sample || catalog.PlaceOf(provider) is not { } place
+            || catalog.Find(DataNames.Of(DataNames.MoveIn, provider)) is not null)
             return false;
         foreach (var group in ShardSets.GroupsOf(place, catalog.CountOf(place)))
         {

@@ -18,7 +18,12 @@ internal sealed record CatalogConflict(CatalogEntry Claim, IReadOnlyList<string>
         .All(id => id.Length == 25 && id.All(letter => letter is (>= 'a' and <= 'z' and not ('i' or 'l' or 'o')) or (>= '0' and <= '9')));
 
     /// <summary>The value of <see cref="RaftReplicationOptions.CatalogChanges"/> that allows this change, once.</summary>
-    public string Permit => $"{AsListItem(Claim.Name)}@{Generation}";
+    public string Permit => FormerSerializers is null
+        ? $"{AsListItem(Claim.Name)}@{Generation}"
+        : PermitOfSerializer(Claim.Name, Claim.Serializers[0]);
+
+    /// <summary>If the place is right, but the provider has data and a new serializer: the former ones. Otherwise null.</summary>
+    public IReadOnlyList<string>? FormerSerializers { get; init; }
 
     private string Kind => DataNames.KindOf(Claim.Name);
 
@@ -41,6 +46,16 @@ internal sealed record CatalogConflict(CatalogEntry Claim, IReadOnlyList<string>
     /// <param name="index">The position of the <see cref="Permit"/> in the setting.</param>
     public string Describe(int index)
     {
+        var setting = ForShell(
+            $"{RaftReplicationOptions.ConfigurationSection}:{nameof(RaftReplicationOptions.CatalogChanges)}:{index}={Permit}");
+        if (FormerSerializers is not null)
+        {
+            return $"'{Claim.Name}' has the serializer {Claim.Serializers[0]} on this silo, but it has used "
+                + $"{string.Join(", ", FormerSerializers)} so far. Stored data is not converted, so grains may fail to read it. Undo the "
+                + "change of UseBinarySerializer, SerializerKey or GrainStorageSerializer. If the new serializer reads that data, "
+                + $"accept it with the setting {setting}";
+        }
+
         var (stored, claimed) = (Quote(Places), Quote(Claim.Places));
         var found = Kind switch
         {
@@ -67,9 +82,13 @@ internal sealed record CatalogConflict(CatalogEntry Claim, IReadOnlyList<string>
                 + $"orleans-replication import FILE --map {ForShell($"{from}={to}")} --at ADDRESS   Otherwise:";
         }
 
-        return $"{found} Correct this silo. Or, to {effect}, {command}start it with the setting "
-            + $"{ForShell($"{RaftReplicationOptions.ConfigurationSection}:{nameof(RaftReplicationOptions.CatalogChanges)}:{index}={Permit}")}";
+        return $"{found} Correct this silo. Or, to {effect}, {command}start it with the setting {setting}";
     }
+
+    /// <summary>The value of <see cref="RaftReplicationOptions.CatalogChanges"/> that accepts a new serializer of a provider.</summary>
+    /// <param name="serializer">The full name of its class.</param>
+    public static string PermitOfSerializer(string provider, string serializer) =>
+        $"serializer/{AsListItem(provider)}@{serializer.Split('`')[0].Split('.', '+')[^1]}";
 
     /// <summary>Replaces the characters that separate the items of a list in the configuration.</summary>
     public static string AsListItem(string name) => string.Join('_', name.Split([' ', ',', ';']));

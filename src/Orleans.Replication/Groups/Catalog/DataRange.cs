@@ -33,7 +33,8 @@ internal sealed class DataRange
     public ReadOnlyMemory<byte> Prefix => _prefix;
 
     /// <summary>The records in which a state of a grain type is searched; null for a generic type, whose keys are apart.</summary>
-    public (byte[] Prefix, int Records)? Sample => _grainType.Contains((byte)'`') ? null : (PrefixOf(_grainType), MaxSampled);
+    public (byte[] Prefix, int Records)? Sample =>
+        _grainType.Contains((byte)'`') ? null : (_grainType.Length == 0 ? _prefix : PrefixOf(_grainType), MaxSampled);
 
     /// <summary>Returns the range of a provider; null for a provider whose records only describe the running cluster.</summary>
     /// <param name="provider">The provider's name in the catalog.</param>

@@ -6,6 +6,7 @@ using Orleans.Configuration;
 using Orleans.EventSourcing;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Groups.States;
 using Orleans.Replication.Model;
 using Orleans.Replication.ProviderSupport;
 using Orleans.Replication.Serialization.TypeNames;
@@ -19,7 +20,7 @@ namespace Orleans.Replication.Providers.Journals;
 /// <summary>A named log-consistency provider. Creates the log views of journaled grains.</summary>
 internal sealed class RaftLogConsistencyProvider(
     string name, ProviderValues values, Func<GrainId, IGroupClient> group, int maxCommandBytes, RenamedTypes renamed,
-    Serializer views, ViewWarnings warnings, IOldRowGuard? oldRows)
+    Serializer views, ViewWarnings warnings, IOldRowGuard? oldRows, IBuildGate? gate)
     : ILogViewAdaptorFactory
 {
     /// <summary>Creates the provider with a name.</summary>
@@ -34,7 +35,8 @@ internal sealed class RaftLogConsistencyProvider(
             services.GetRequiredService<RenamedTypes>(),
             services.GetRequiredService<Serializer>(),
             new(services.GetRequiredService<ILoggerFactory>().CreateLogger(LogCategories.JournalProtocolServices)),
-            services.GetService<IOldRowGuard>());
+            services.GetService<IOldRowGuard>(),
+            services.GetService<IBuildGate>());
     }
 
     /// <summary>False, because the journal stores the events itself.</summary>
@@ -58,6 +60,7 @@ internal sealed class RaftLogConsistencyProvider(
             hostGrain, initialState, services, journal, values, maxCommandBytes)
         {
             RequireNew = oldRows is null ? null : () => oldRows.RequireNoRowAsync(services.GrainId, grainTypeName),
+            Gate = gate,
             Snapshots = settings is null ? null : new(settings, journal, views, renamed.Members, warnings, services),
         };
     }

@@ -2,6 +2,8 @@ using System.Diagnostics.CodeAnalysis;
 using System.Runtime.ExceptionServices;
 using Orleans.EventSourcing;
 using Orleans.EventSourcing.Common;
+using Orleans.Replication.Groups.States;
+using Orleans.Replication.Serialization.Shapes;
 using Orleans.Replication.Serialization.Values;
 using Orleans.Runtime;
 
@@ -36,8 +38,7 @@ internal sealed class RaftLogViewAdaptor<TView, TEvent>(
     private TView _view = initialState;
     private JournalPosition _position;
 
-    /// <summary>A journal has no state name, so the members of its events are noted under this one.</summary>
-    private (GrainId, string) Noted => (Services.GrainId, "(events)");
+    private (GrainId, string) Noted => (Services.GrainId, MemberNotes.OfJournal);
 
     // _seen: the index of the last change that this view contains. _noticed: the index of the last change that this activation was notified of.
     private long _seen;
@@ -56,6 +57,9 @@ internal sealed class RaftLogViewAdaptor<TView, TEvent>(
 
     /// <summary>Null for a view without <see cref="StoredViewAttribute"/>.</summary>
     public ViewSnapshots<TView>? Snapshots { get; init; }
+
+    /// <summary>Null outside a silo.</summary>
+    public IBuildGate? Gate { get; init; }
 
     /// <summary>Throws if an empty journal has its data elsewhere. Null after the first read.</summary>
     public Func<Task>? RequireNew { get; set; }
@@ -312,6 +316,9 @@ internal sealed class RaftLogViewAdaptor<TView, TEvent>(
     /// <returns>True when the first new event belongs to <paramref name="batch"/>: an earlier attempt appended the batch, but its answer was lost.</returns>
     private async Task<bool> FollowAsync(Guid? batch)
     {
+        if (Gate is not null)
+            await Gate.BeforeUseAsync(Services.GrainId.Type, CancellationToken.None).ConfigureAwait(true);
+
         // A snapshot could contain the batch, which must be found among the events.
         var snapshot = _position.Count == 0 && batch is null && Snapshots is not null ? await Snapshots.ReadAsync().ConfigureAwait(true) : null;
         if (snapshot is { IsDoubtful: true })

@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Methods;
@@ -13,6 +14,7 @@ namespace Orleans.Replication.Providers.States;
 internal sealed class OperationSender(Serializer serializer, BuildCheck builds, Strictness? strictness)
 {
     private readonly Serializer<object> _operations = serializer.GetSerializer<object>();
+    private readonly ConcurrentDictionary<Type, bool> _allowsLoss = [];
 
     /// <summary>Serializes an operation, and requests the <see cref="BuildCheck"/>.</summary>
     /// <returns>
@@ -26,7 +28,7 @@ internal sealed class OperationSender(Serializer serializer, BuildCheck builds, 
             var layout = builds.LayoutOf(operation, new(typeof(TState), typeof(TResult)));
             Nesting.Serialize(_operations, operation, destination, "An operation on", key);
             if (layout is not null)
-                BuildCheck.Request(layout, mayLose: operation is not IMethodCall && strictness?.IsStrict != true, destination);
+                BuildCheck.Request(layout, MayLose(operation), destination);
             return layout?.Bytes ?? [];
         }
         catch (Exception error) when (operation is IMethodCall && MissingSerializer.IsCauseOf(error))
@@ -43,7 +45,10 @@ internal sealed class OperationSender(Serializer serializer, BuildCheck builds, 
         return BinaryDecoder.Decode<TResult>(serializer.SessionPool, answer)!;
     }
 
-    private void Warn(Type operation, string loss) => strictness?.Report((operation, loss), () =>
+    private bool MayLose(object operation) => operation is not IMethodCall && (strictness?.IsStrict != true
+        || _allowsLoss.GetOrAdd(operation.GetType(), static type => type.IsDefined(typeof(AllowLostMembersAttribute), inherit: true)));
+
+    private void Warn(Type operation, string loss) => strictness?.Warn((operation, loss), () =>
         $"The operation {operation} has run on a leader with another build, and may have lost a "
         + $"value. {loss} Finish the rollout "
         + "before you use a new member. To remove a member, mark it [Obsolete] one release earlier.");

@@ -140,6 +140,9 @@ internal sealed class TransactionEncoder(string group, IServiceProvider services
     private readonly List<(GrainId Grain, string StateName)> _changed = [];
     private readonly List<(int Step, Func<ReadOnlyMemory<byte>, object?> Read)> _results = [];
 
+    /// <summary>The steps whose result of false nobody takes. The leader cancels as for any other step.</summary>
+    private readonly List<int> _rejecting = [];
+
     /// <summary>The layout of each operation, and the first step that has it.</summary>
     private readonly Dictionary<byte[], int> _layouts = [];
     private CollectionSteps? _collections;
@@ -224,7 +227,12 @@ internal sealed class TransactionEncoder(string group, IServiceProvider services
     }
 
     /// <inheritdoc/>
-    public void CancelIfFalse() => _steps[^1] = _steps[^1] with { Cancels = true };
+    public void CancelIfFalse(bool throws)
+    {
+        _steps[^1] = _steps[^1] with { Cancels = true };
+        if (throws)
+            _rejecting.Add(_steps.Count - 1);
+    }
 
     /// <summary>Encodes the whole command.</summary>
     public Command Encode(ReadOnlySpan<byte> origin)
@@ -260,6 +268,13 @@ internal sealed class TransactionEncoder(string group, IServiceProvider services
             throw reason is OperationRejectedException operation
                 ? new TransactionRejectedException(grain, name, operation.Message, operation.ErrorType) { ErrorTypes = operation.ErrorTypes }
                 : reason;
+        }
+
+        if (answer.CancelledBy is { } ignored && _rejecting.Contains(ignored))
+        {
+            throw new TransactionRejectedException(_changed[ignored].Grain, _changed[ignored].StateName,
+                $"Step {ignored} has returned false, and nobody takes that result. Nothing was written. If the step may refuse, add it "
+                + "with ApplyOrCancel, and check Committed. If the other steps must be committed anyway, pass 'out _' to Apply.");
         }
 
         if (answer.CancelledBy is { } step)

@@ -1,5 +1,7 @@
+using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Data;
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Groups.States;
 using Orleans.Replication.Providers.Storage.Migrations;
 using Orleans.Replication.Raft;
 using Orleans.Runtime;
@@ -18,6 +20,8 @@ internal sealed class StoredStateAccess<TState>(
     public override string? ExpiryObstacle =>
         TransactionFence.Guards(typeof(TState)) ? "It is transactional, so it may hold the decisions of other grains." : null;
 
+    private IBuildGate? Gate => field ??= services.GetService<IBuildGate>();
+
     private StateMoves Moves => field ??= StateMoves.Of(services, _provider);
 
     public override bool TryRead(ReadOnlySpan<byte> key, in StateRecord record, out object? state)
@@ -25,6 +29,8 @@ internal sealed class StoredStateAccess<TState>(
         state = null;
         if (GrainRecord.Decode(record.Value) is not { Kind: GrainRecordKind.State, State: var bytes })
             return true;
+        if (Gate?.MayDecode(source.GrainType) == false)
+            return false;
         var reading = Moves.Values.ReadAtOnceAsync<TState>(bytes, (source.GrainOf(key), source.StateName));
         if (!reading.IsCompleted)
         {

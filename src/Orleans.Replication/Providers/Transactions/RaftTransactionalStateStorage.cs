@@ -3,6 +3,7 @@ using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.ProviderSupport;
 using Orleans.Replication.Raft;
@@ -47,6 +48,9 @@ internal sealed class RaftTransactionalStateStorage<TState>(
     /// <summary>Throws if a blank state has its data elsewhere.</summary>
     public Func<Task>? RequireNew { get; init; }
 
+    /// <summary>Null outside a silo.</summary>
+    public IBuildGate? Gate { get; init; }
+
     /// <summary>What the activation knows of the state.</summary>
     public TransactionalCopy Copy
     {
@@ -64,6 +68,8 @@ internal sealed class RaftTransactionalStateStorage<TState>(
     /// <exception cref="ReplicationException">The group did not answer. Orleans loads again with the next call.</exception>
     public async Task<TransactionalStorageLoadResponse<TState>> Load()
     {
+        if (Gate is not null)
+            await Gate.BeforeUseAsync(Noted.Grain.Type, CancellationToken.None).ConfigureAwait(false);
         for (var attempt = 0; attempt < LoadFence.MaxAttempts; attempt++)
         {
             var (state, version, metadata) = await ReadAllAsync().ConfigureAwait(false);
@@ -216,6 +222,8 @@ internal sealed class RaftTransactionalStateStorageFactory(
 
     public IGrainContextAccessor? Contexts { get; init; }
 
+    public IBuildGate? Gate { get; init; }
+
     /// <summary>Creates the provider with a name.</summary>
     public static RaftTransactionalStateStorageFactory Create(IServiceProvider services, string name)
     {
@@ -228,6 +236,7 @@ internal sealed class RaftTransactionalStateStorageFactory(
         {
             OldRows = services.GetService<IOldRowGuard>(),
             Contexts = services.GetService<IGrainContextAccessor>(),
+            Gate = services.GetService<IBuildGate>(),
         };
     }
 
@@ -255,6 +264,7 @@ internal sealed class RaftTransactionalStateStorageFactory(
             serializer)
         {
             Noted = (grainId, stateName),
+            Gate = Gate,
             RequireNew = OldRows is null ? null : () => OldRows.RequireNoRowAsync(grainId, stateName),
         };
 }

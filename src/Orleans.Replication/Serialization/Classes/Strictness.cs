@@ -17,6 +17,9 @@ internal sealed partial class Strictness(bool isStrict, ILogger logger)
 
     public bool IsStrict => isStrict;
 
+    /// <summary>See <see cref="RaftReplicationOptions.CatalogChanges"/>.</summary>
+    public IList<string> Permits { get; init; } = [];
+
     /// <param name="subject">Equal subjects share one warning.</param>
     /// <param name="describe">Returns the problem and its remedy.</param>
     /// <exception cref="ReplicationConfigurationException">The option is set.</exception>
@@ -29,7 +32,7 @@ internal sealed partial class Strictness(bool isStrict, ILogger logger)
             LogDoubt(describe().ReplaceLineEndings(" "));
     }
 
-    /// <summary>Like <see cref="Report"/>, for a guess that is too weak for a refusal. Never throws.</summary>
+    /// <summary>Like <see cref="Report"/>, for intended code, and for a guess that is too weak for a refusal. Never throws.</summary>
     public void Warn(object subject, Func<string> describe)
     {
         if (IsFirst(subject))

@@ -99,10 +99,11 @@ internal sealed partial class ContractComparison
         foreach (var member in added)
             Gain(member, former.Members.Find(stored => stored.Place == member.Place), now, path);
 
-        foreach (var member in now.Marks.Contains(ContractMarks.NoInitializers) ? added : [])
+        foreach (var member in added.Where(member => now.SkippedInitializers?.Value.Contains(MemberNames.Loose(member.Name)) == true))
         {
-            Note(path.To(member.Name), "is new in a class without a public parameterless constructor. In a stored value it "
-                + "reads as 0 or null, whatever its initializer says.");
+            var attribute = now.Kind == TypeKind.Struct ? " and [UseActivator]" : "";
+            Break(path.To(member.Name), "is new, and a stored value would read it as 0 or null, and not as its initial value. Give "
+                + $"{ShortNameOf(now.Type)} a public constructor without parameters{attribute}, or remove the initial value.");
         }
     }
 

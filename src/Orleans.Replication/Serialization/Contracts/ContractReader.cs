@@ -209,6 +209,7 @@ internal sealed class BinaryContractReader(ContractSet set, KnownClasses classes
         contract.Sections = stored.Sections;
         if (type.IsClass && type.GetConstructor(Type.EmptyTypes) is null)
             contract.Marks.Add(ContractMarks.NoInitializers);
+        contract.SkippedInitializers = new(() => SkippedInitializers.In(type, Classes));
 
         // A class such as "Cart : List<Item>" has the items in its first section.
         var parent = type.BaseType;

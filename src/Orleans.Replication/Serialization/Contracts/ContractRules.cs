@@ -18,6 +18,9 @@ internal sealed record DeclaredContract(ContractSet Build, StateContract State, 
     /// <summary>The serializer of its provider, if no contract can describe what that stores; otherwise null.</summary>
     public Type? OtherSerializer { get; init; }
 
+    /// <summary>The grain class that declares it, as the catalog lists it.</summary>
+    public string GrainClass { get; init; } = "";
+
     public string Permit => ContractSet.PermitOf(Address, Hash);
 }
 
@@ -27,20 +30,24 @@ internal enum DescribedStates
     /// <summary>The states whose description runs no code of the application.</summary>
     Plain,
 
-    /// <summary>Also the states of which this process has stored or read a value. Their converters have run already.</summary>
-    Used,
+    /// <summary>Also the deferred states.</summary>
     All,
 }
 
 /// <summary>The contracts of the states that a silo declares. Thread-safe.</summary>
 internal interface IDeclaredContracts
 {
-    /// <summary>True if each declared state has been described.</summary>
-    bool IsComplete { get; }
+    /// <summary>The number of declared states.</summary>
+    int Count { get; }
 
-    /// <summary>Describes each of these states once. Never throws because of a class.</summary>
-    /// <returns>All states that have been described so far. A later result starts with an earlier one.</returns>
+    /// <summary>True if a grain class declares a state with this grain type and name, in any provider.</summary>
+    bool HasName(StateAddress state);
+
+    /// <summary>Returns these states. Describes each state only once, and never throws because of a class.</summary>
     IReadOnlyList<DeclaredContract> Describe(DescribedStates states, CancellationToken cancellationToken);
+
+    /// <summary>Like <see cref="Describe"/>, for all states of one grain type.</summary>
+    IReadOnlyList<DeclaredContract> DescribeGrain(string grainType, CancellationToken cancellationToken);
 }
 
 /// <summary>How the contract of a build relates to the one that the cluster has noted.</summary>
@@ -93,6 +100,25 @@ internal static class ContractRules
 
         static string? List(List<string> members) => members.Count > 0 ? string.Join(", ", members.Distinct().Take(MaxMembers)) : null;
     }
+
+    /// <summary>True if a type is the former one, maybe with classes that were renamed in a way that keeps their records.</summary>
+    public static bool IsSuccessor(ContractSet formerSet, StateContract former, DeclaredContract own)
+    {
+        var before = former.Type.Parts.ToList();
+        var now = own.State.Type.Parts.ToList();
+        return former.Type.Text == own.State.Type.Text
+            || (before.Count == now.Count && before.Count > 0 && before.Zip(now).All(pair => IsSame(pair.First, pair.Second)));
+
+        bool IsSame(StoredType stored, StoredType read) =>
+            formerSet.Find(former.Format, stored) is { } formerClass && own.Build.Find(own.State.Format, read) is { } successor
+                ? successor.IsKnownAs(formerClass.Name)
+                : stored.Name == read.Name && stored.Arguments.Length == read.Arguments.Length;
+    }
+
+    /// <summary>The break of a new state that has the class of a vanished one.</summary>
+    public static string DescribeRename(StateAddress former) =>
+        $"It looks like {former} with a new name or provider, and its grains would start empty. Keep the former names, for example "
+        + $"with [GrainType(\"{former.GrainType}\")].";
 
     /// <summary>Describes each provider whose states no contract can check.</summary>
     public static IEnumerable<string> FindUnchecked(IEnumerable<DeclaredContract> states) =>

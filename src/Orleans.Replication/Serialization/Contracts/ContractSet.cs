@@ -111,6 +111,9 @@ internal sealed record TypeContract(string Format, TypeKind Kind, StoredType Typ
     /// <summary>See <see cref="Classes.MemberNames.DeclaredIn"/>. The text does not have these names.</summary>
     public HashSet<string> DeclaredNames { get; init; } = [];
 
+    /// <summary>See <see cref="Contracts.SkippedInitializers"/>. Only a new member needs it. The text does not have these names.</summary>
+    public Lazy<HashSet<string>>? SkippedInitializers { get; set; }
+
     /// <summary>See <see cref="ContractMarks"/>.</summary>
     public SortedSet<string> Marks { get; init; } = new(StringComparer.Ordinal);
 
@@ -156,7 +159,7 @@ internal static class ContractMarks
 
 /// <summary>
 /// The contracts of some states, and one table with the types that they contain. A table stays small also if the classes
-/// refer to each other. Not thread-safe while it is filled or hashed.
+/// refer to each other. One thread may fill and hash it, while others use the states that were hashed before.
 /// </summary>
 internal sealed class ContractSet
 {
@@ -175,10 +178,14 @@ internal sealed class ContractSet
     public bool HasIdMembers => Types.Any(type => type.IdMembers.Count > 0);
 
     /// <returns>False if the set has that type already.</returns>
-    public bool TryAdd(TypeContract type) => _types.TryAdd((type.Format, type.Type.Text), new(type));
+    public bool TryAdd(TypeContract type)
+    {
+        lock (_types)
+            return _types.TryAdd((type.Format, type.Type.Text), new(type));
+    }
 
     /// <returns>Null for a type of .NET or of Orleans.</returns>
-    public TypeContract? Find(string format, StoredType type) => _types.GetValueOrDefault((format, type.Text))?.Contract;
+    public TypeContract? Find(string format, StoredType type) => EntryOf(format, type)?.Contract;
 
     /// <summary>Returns a set with one state of this set, and with only the types of that state.</summary>
     public ContractSet Only(StateContract state)
@@ -296,7 +303,13 @@ internal sealed class ContractSet
     private Entry[] ContentsOf(Entry entry) => entry.Contents ??= EntriesOf(entry.Contract.Format, entry.Contract.Contents);
 
     private Entry[] EntriesOf(string format, IEnumerable<StoredType> types) =>
-        [.. types.Select(type => _types.GetValueOrDefault((format, type.Text))).OfType<Entry>().Distinct()];
+        [.. types.Select(type => EntryOf(format, type)).OfType<Entry>().Distinct()];
+
+    private Entry? EntryOf(string format, StoredType type)
+    {
+        lock (_types)
+            return _types.GetValueOrDefault((format, type.Text));
+    }
 
     private sealed class Entry(TypeContract contract)
     {

@@ -1,5 +1,4 @@
 using System.IO.Compression;
-using System.IO.Hashing;
 using System.Text;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Tables;
@@ -24,9 +23,6 @@ internal sealed record NotedContract(IReadOnlyList<long> Served, IReadOnlyList<O
 
     /// <summary>The break of the current contract; null if it has none.</summary>
     public OpenBreak? Break => Breaks.FirstOrDefault(open => open.Build == Current);
-
-    /// <summary>Changes with the current contract and with its marks. It is not stored.</summary>
-    public long Stamp => unchecked(Current + (long)XxHash64.HashToUInt64(Packed.Span));
 
     public static bool AreSame(NotedContract? one, NotedContract? other) => one is null || other is null
         ? one == other

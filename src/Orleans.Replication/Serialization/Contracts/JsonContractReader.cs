@@ -1,3 +1,5 @@
+using System.Reflection;
+using System.Runtime.CompilerServices;
 using Newtonsoft.Json;
 using Newtonsoft.Json.Converters;
 using Newtonsoft.Json.Serialization;
@@ -134,6 +136,10 @@ internal sealed class JsonContractReader(string format, JsonSerializerSettings s
 
     private StoredType CreateBare(Type type, JsonConverter? converter, JsonConverter? itemConverter)
     {
+        // The application's resolver keeps its answer. The class may register a TypeConverter before its first object exists.
+        if (_ownResolver is not null && !type.Attributes.HasFlag(TypeAttributes.BeforeFieldInit) && JsonMember.IsOfApplication(type))
+            RuntimeHelpers.RunClassConstructor(type.TypeHandle);
+
         // Newtonsoft.Json compiles code for each contract, which would delay the start. The usual collections need none.
         var isSequence = _ownResolver is null
             && (type.IsSZArray || (type.IsGenericType && type.GetGenericTypeDefinition() == typeof(List<>)));

@@ -1,6 +1,7 @@
 using System.Reflection;
 using Orleans.Replication.Serialization.Classes;
 using Orleans.Replication.Serialization.TypeNames;
+using Orleans.Serialization.Activators;
 using Orleans.Serialization.Configuration;
 
 namespace Orleans.Replication.Serialization.Contracts;
@@ -28,6 +29,13 @@ internal sealed class KnownClasses(TypeManifestOptions manifest, IEnumerable<For
             _ofAssemblies[type.Assembly] = classes = ByParents(DeclaredTypes.TypesOf(type.Assembly).OfType<Type>());
         return classes[type];
     }
+
+    /// <summary>True if the application creates the objects that the binary serializer fills.</summary>
+    public bool HasActivator(Type type) => manifest.Activators
+        .Where(activator => StoredMembers.IsOfApplication(activator))
+        .SelectMany(activator => activator.GetInterfaces())
+        .Where(contract => contract.IsGenericType && contract.GetGenericTypeDefinition() == typeof(IActivator<>))
+        .Any(contract => contract.GenericTypeArguments[0].HasSameMetadataDefinitionAs(type));
 
     public IEnumerable<string> FormerNamesOf(Type type) =>
         _formerNames[type.IsGenericType ? type.GetGenericTypeDefinition() : type].Distinct();

@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Text;
 using Microsoft.Extensions.Logging;
+using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Model;
@@ -30,6 +31,9 @@ internal interface INoteStore
 internal sealed partial class MemberNotes(
     INoteStore store, Strictness strictness, [SiloClock] TimeProvider time, ILogger logger)
 {
+    /// <summary>A journal has no state name, so the members of its events are noted under this one.</summary>
+    public const string OfJournal = "(events)";
+
     private const int MaxGrainTypes = 10_000;
     private const int MaxNamesOfType = 64;
     private const int MaxOtherShapes = 256;
@@ -108,16 +112,21 @@ internal sealed partial class MemberNotes(
 
     private void Report(Scope scope, Misreading doubt)
     {
-        if (doubt.Certainty == Certainty.Hint)
+        if (doubt.Certainty == Certainty.Hint || IsAccepted(scope))
             strictness.Warn((scope, doubt), Describe);
         else
-            strictness.Report((scope, doubt), Describe);
+            strictness.Report((scope, doubt), () => $"{Describe()} If it is intended, add 'members/{scope.PermitName}' to CatalogChanges.");
 
         string Describe() =>
             $"The class of the state '{scope.StateName}' of the grain type '{scope.GrainType}' has changed. {doubt}";
     }
 
-    private bool IsRefused(Misreading? swap) => strictness.IsStrict && swap is { Certainty: > Certainty.Hint };
+    private bool IsRefused(Scope scope, Misreading? swap) =>
+        strictness.IsStrict && swap is { Certainty: > Certainty.Hint } && !IsAccepted(scope);
+
+    /// <summary>The same edit is a break of the state's contract, so the entry for that break counts too.</summary>
+    private bool IsAccepted(Scope scope) => strictness.Permits.Any(permit =>
+        permit == $"members/{scope.PermitName}" || permit.StartsWith($"contract/{scope.PermitName}@", StringComparison.Ordinal));
 
     private Usage? FindUse(ReadOnlySpan<byte> key, OwnClass own)
     {
@@ -177,7 +186,7 @@ internal sealed partial class MemberNotes(
             return null;
         var swap = MemberNote.Combine(notes).Objects().Zip(own.Shape.Objects(), MovedMembers.Find)
             .Aggregate(default(Misreading), Misreading.Graver);
-        if (swap is not null && !IsRefused(swap))
+        if (swap is not null && !IsRefused(scope, swap))
             Report(scope, swap);
         return swap;
     }
@@ -185,7 +194,7 @@ internal sealed partial class MemberNotes(
     /// <summary>A refused class is not noted, so that it stays refused.</summary>
     private async Task AddAsync(Usage use, MemberNote note)
     {
-        if (!IsRefused(await use.Swap.ConfigureAwait(false)) && !use.Scope.Stored.ContainsKey(note.Text))
+        if (!IsRefused(use.Scope, await use.Swap.ConfigureAwait(false)) && !use.Scope.Stored.ContainsKey(note.Text))
             store.Add(use.Scope.GrainType, use.Scope.StateName, note.Text);
     }
 
@@ -246,6 +255,10 @@ internal sealed partial class MemberNotes(
         public string GrainType => Encoding.UTF8.GetString(grainType);
 
         public string StateName => Encoding.UTF8.GetString(stateName);
+
+        /// <summary>The state, as the entries of <c>CatalogChanges</c> name it.</summary>
+        public string PermitName => field ??= CatalogConflict.AsListItem(
+            DataNames.Of(Encoding.UTF8.GetString(DataNames.WithoutArguments(grainType)), StateName == OfJournal ? "" : StateName));
 
         public ConcurrentDictionary<string, MemberNote> Stored { get; } = Small<string, MemberNote>();
 

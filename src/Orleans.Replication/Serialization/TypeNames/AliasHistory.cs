@@ -2,7 +2,6 @@ using System.Reflection;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
-using Orleans.Configuration;
 using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Model;
 using Orleans.Runtime;
@@ -33,9 +32,7 @@ internal sealed partial class AliasHistory(IServiceProvider services) : ILifecyc
     public void Participate(ISiloLifecycle lifecycle)
     {
         // A build that is refused must leave no names behind.
-        var mayBeRefused = services.GetRequiredService<IOptions<RaftReplicationOptions>>().Value.RefuseBreakingChanges;
-        var stage = mayBeRefused ? ReplicationStages.Accepted : ServiceLifecycleStage.RuntimeStorageServices;
-        services.GetService<LifecycleLoops>()?.Subscribe(lifecycle, "recording of class names", stage, RecordAsync);
+        services.GetService<LifecycleLoops>()?.Subscribe(lifecycle, "recording of class names", ReplicationStages.Accepted, RecordAsync);
     }
 
     /// <summary>Returns the aliases that a class name has had.</summary>

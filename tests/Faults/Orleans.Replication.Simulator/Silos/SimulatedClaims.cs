@@ -16,10 +16,14 @@ internal sealed record SiloSettings(string Service = "simulated", string Group =
 /// <summary>Stands in for Orleans' options and manifests.</summary>
 internal sealed class SimulatedClaims(SiloSettings settings, SiloLayout layout) : IClaimSource, IDeclaredContracts
 {
-    public bool IsComplete => true;
+    public int Count => 0;
 
     /// <summary>Such a silo has no grain classes.</summary>
     public IReadOnlyList<DeclaredContract> Describe(DescribedStates states, CancellationToken cancellationToken) => [];
+
+    public IReadOnlyList<DeclaredContract> DescribeGrain(string grainType, CancellationToken cancellationToken) => [];
+
+    public bool HasName(StateAddress state) => false;
 
     public const string RightData = "the catalog: a silo with a changed setting reads and writes nothing";
 

@@ -54,11 +54,12 @@ public sealed class Builds : IDisposable
     {
         var edited = ContractText.Parse(ContractText.Write(set).Replace(text, replacement, StringComparison.Ordinal));
 
-        // The text does not have the members that are only declared.
+        // The text does not have the members that are only declared, nor the initial values.
         foreach (var type in set.Types)
         {
             var name = StoredType.Parse(type.Type.Text.Replace(text, replacement, StringComparison.Ordinal));
             edited.Find(type.Format, name)?.DeclaredNames.UnionWith(type.DeclaredNames);
+            edited.Find(type.Format, name)?.SkippedInitializers = type.SkippedInitializers;
         }
 
         return edited;

@@ -18,8 +18,7 @@ using Orleans.Storage;
 namespace Orleans.Replication.Testing.Tests.Contracts;
 
 /// <summary>
-/// Without <c>RefuseBreakingChanges</c>, the description of contracts does not disturb an application. The grain classes are
-/// private, so that only these silos have them.
+/// The description of contracts does not disturb an application. The grain classes are private, so that only these silos have them.
 /// </summary>
 [Trait("Takes", "medium")]
 public sealed class DescriptionTests(Builds builds) : IClassFixture<Builds>, IDisposable
@@ -52,15 +51,14 @@ public sealed class DescriptionTests(Builds builds) : IClassFixture<Builds>, IDi
     }
 
     [Fact]
-    public async Task A_converter_gets_the_key_that_a_startup_task_fetches_and_its_state_is_noted_after_the_first_write()
+    public async Task A_converter_gets_the_key_that_a_startup_task_fetches_and_its_state_is_noted_before_the_first_write()
     {
         using var host = await StartAsync<CustomerGrain>(prepare: () => _fetchedKey = 7);
-        Assert.Empty(Noted(host).States);
+        Assert.Single(Noted(host).States);
 
         await KeeperOf(host).Save();
 
         Assert.Equal("DE12", await KeeperOf(host).Load());
-        await Eventually.HoldsAsync(() => Noted(host).States.Count == 1, "the contract of the used state is noted");
         await host.StopAsync(TestContext.Current.CancellationToken);
     }
 
@@ -76,19 +74,16 @@ public sealed class DescriptionTests(Builds builds) : IClassFixture<Builds>, IDi
     }
 
     [Fact]
-    public async Task A_deferred_state_that_was_never_used_is_noted_at_the_stop()
+    public async Task A_deferred_state_is_noted_with_the_names_that_a_startup_task_has_prepared()
     {
-        using (var first = await StartAsync<AccountGrain>(silo => UseResolver(silo, new StoredNames())))
-        {
-            Assert.Empty(Noted(first).States);
-            await first.StopAsync(TestContext.Current.CancellationToken);
-        }
+        var names = new StoredNames();
 
-        using var second = await StartAsync<AccountGrain>(silo => UseResolver(silo, new StoredNames()));
-        var contract = Assert.Single(Noted(second).States).Value.Unpack()!;
+        using var host = await StartAsync<AccountGrain>(
+            silo => UseResolver(silo, names), prepare: () => names.Table[nameof(Account.Balance)] = "bal");
+        var contract = Assert.Single(Noted(host).States).Value.Unpack()!;
 
-        Assert.Contains("member Balance int", ContractText.Write(contract), StringComparison.Ordinal);
-        await second.StopAsync(TestContext.Current.CancellationToken);
+        Assert.Contains("member bal int", ContractText.Write(contract), StringComparison.Ordinal);
+        await host.StopAsync(TestContext.Current.CancellationToken);
     }
 
     [Fact]

@@ -12,7 +12,6 @@ public sealed class EditTests(Builds builds) : IClassFixture<Builds>
 
     [Theory]
     [InlineData(typeof(Edits.RenamedMember), "'After.Coins' was 'Gold', and keeps its stored value")]
-    [InlineData(typeof(Edits.LastParameter), "'After.Level' is new in a class without a public parameterless constructor")]
     [InlineData(typeof(Edits.RenamedValue), "reads a stored AfterKind.Active as Enabled")]
     [InlineData(typeof(Edits.DoubleToDecimal), "'After.Price' was stored as double. As decimal, a record with NaN")]
     public void A_safe_edit_that_may_surprise_gets_a_note(Type edit, string note) =>

@@ -27,16 +27,16 @@ public sealed class RefusedBuildTests : IDisposable
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
-    public async Task The_second_build_does_not_start_and_the_first_reads_all_players(bool hasFirstTheOption)
+    public async Task The_second_build_does_not_start_and_the_first_reads_all_players(bool isFirstRefusing)
     {
         // The first build stops right after its only write.
-        await RunAsync<FirstBuild>(hasFirstTheOption, grains => grains.GetGrain<IPlayer>("ann").SignUp(500));
+        await RunAsync<FirstBuild>(isFirstRefusing, grains => grains.GetGrain<IPlayer>("ann").SignUp(500));
 
         var refusal = await Assert.ThrowsAsync<ReplicationConfigurationException>(() =>
             RunAsync<SecondBuild>(refuses: true, grains => grains.GetGrain<IPlayer>("bob").SignUp(20)));
 
         Assert.Contains("has changed between a class and a record", refusal.Message, StringComparison.Ordinal);
-        await RunAsync<FirstBuild>(hasFirstTheOption, async grains =>
+        await RunAsync<FirstBuild>(isFirstRefusing, async grains =>
         {
             Assert.Equal(500, await grains.GetGrain<IPlayer>("ann").Gold());
             Assert.Null(await grains.GetGrain<IPlayer>("bob").Gold());

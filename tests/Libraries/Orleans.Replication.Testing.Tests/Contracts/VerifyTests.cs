@@ -133,9 +133,20 @@ public sealed class VerifyTests : IDisposable
             new ContractFile(FilePath, mayWrite: true));
 
         Assert.Contains("'storage/Default' has the serializer OwnSerializer", Assert.Single(notes), StringComparison.Ordinal);
+    }
 
-        static void UseOwnSerializer(IServiceCollection services) =>
-            services.Configure<RaftGrainStorageOptions>("Default", options => options.GrainStorageSerializer = new OwnSerializer());
+    [Fact]
+    public void A_switch_to_such_a_serializer_is_a_break_until_it_is_accepted()
+    {
+        const string permit = "serializer/storage/Default@OwnSerializer";
+        Verify();
+
+        Assert.Contains(permit, Assert.Throws<ReplicationConfigurationException>(VerifySwitch).Message, StringComparison.Ordinal);
+        _permits.Add(permit);
+        Assert.Single(VerifySwitch());
+
+        IReadOnlyList<string> VerifySwitch() =>
+            StateContracts.Verify(silo => Configure(silo.ConfigureServices(UseOwnSerializer)), new ContractFile(FilePath, mayWrite: true));
     }
 
     [Fact]
@@ -217,6 +228,9 @@ public sealed class VerifyTests : IDisposable
 
         Assert.Contains("nothing to verify", error.Message, StringComparison.Ordinal);
     }
+
+    private static void UseOwnSerializer(IServiceCollection services) =>
+        services.Configure<RaftGrainStorageOptions>("Default", options => options.GrainStorageSerializer = new OwnSerializer());
 
     private string PretendFormer(string now, string former)
     {

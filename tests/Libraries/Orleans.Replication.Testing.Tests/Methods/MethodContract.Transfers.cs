@@ -43,6 +43,44 @@ public abstract partial class MethodContract
         Assert.Throws<InvalidOperationException>(() => result.ResultOf(last));
     }
 
+    [Theory]
+    [InlineData(1)]
+    [InlineData(2)]
+    [InlineData(3)]
+    [InlineData(4)]
+    public async Task A_result_of_false_that_nobody_takes_rejects_the_transaction(int refusing)
+    {
+        var gate = Create<Gate>();
+
+        var error = await Assert.ThrowsAsync<TransactionRejectedException>(async () => await group.TransactAsync(new GroupTransaction()
+            .Apply(Apples.Reference, s => s.Restock(1))
+            .Apply(gate.Reference, s => s.Pass(refusing != 1))
+            .Apply(gate.Reference, s => s.PassAsCopy(refusing != 2))
+            .Apply(gate.Reference, new PassGate(refusing != 3))
+            .Apply(Items, new PassGate(refusing != 4))));
+
+        Assert.Contains($"Step {refusing} has returned false", error.Message, StringComparison.Ordinal);
+        Assert.Equal(refusing == 4 ? "items" : "state", error.StateName);
+        Assert.Equal(
+            default, ((await Apples.ReadAsync()).Available, (await gate.ReadAsync()).Calls, await group.GetDictionary(Items).CountAsync()));
+    }
+
+    [Fact]
+    public async Task A_result_of_false_that_is_discarded_or_taken_is_committed_with_its_change()
+    {
+        var gate = Create<Gate>();
+
+        var result = await group.TransactAsync(new GroupTransaction()
+            .Apply(gate.Reference, s => s.Pass(true))
+            .Apply(gate.Reference, s => s.Pass(false), out _)
+            .Apply(gate.Reference, s => s.PassAsCopy(false), out _)
+            .Apply(gate.Reference, new PassGate(false), out var taken)
+            .Apply(Items, new PassGate(false), out _));
+
+        Assert.False(result.ResultOf(taken));
+        Assert.Equal((4, 1L), ((await gate.ReadAsync()).Calls, await group.GetDictionary(Items).CountAsync()));
+    }
+
     [Fact]
     public async Task A_failed_condition_comes_before_a_cancellation()
     {

@@ -95,7 +95,7 @@ public abstract partial class MethodContract(IReplicationGroup group)
         await Apples.ApplyAsync(s => s.Restock(3));
 
         await group.TransactAsync(
-            new GroupTransaction().Apply(Apples.Reference, new Discard()).Apply(Apples.Reference, s => s.Restock(1)));
+            new GroupTransaction().Apply(Apples.Reference, new Discard(), out _).Apply(Apples.Reference, s => s.Restock(1)));
 
         Assert.Equal(1, await Apples.ReadAsync(s => s.Available));
     }

@@ -22,7 +22,8 @@ public abstract class BasketGrain(IReplicatedState<Basket> basket, ILocalSiloDet
 
     public async ValueTask Ambiguous() => await basket.ApplyAsync<int>(new Ambiguous());
 
-    public ValueTask<long> Write(Basket state, long? expectedVersion) => basket.WriteAsync(state, expectedVersion);
+    public ValueTask<long> Write(Basket state, long? expectedVersion) =>
+        expectedVersion is null ? basket.OverwriteAsync(state) : basket.WriteAsync(state, expectedVersion);
 
     public ValueTask<bool> Clear(long? expectedVersion) => basket.ClearAsync(expectedVersion);
 

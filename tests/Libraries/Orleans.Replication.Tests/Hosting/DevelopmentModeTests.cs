@@ -65,6 +65,27 @@ public sealed class DevelopmentModeTests
         Assert.Equal(value, IsRequired(services));
     }
 
+    [Theory]
+    [InlineData(false, null, true)]
+    [InlineData(true, null, false)]
+    [InlineData(false, "false", false)]
+    [InlineData(true, "true", true)]
+    public void A_break_is_refused_outside_development_unless_a_setting_decides(bool isDevelopment, string? setting, bool expected)
+    {
+        foreach (var hasReplicas in (bool[])[true, false])
+        {
+            var builder = Host.CreateEmptyApplicationBuilder(null);
+            if (setting is not null)
+                builder.Configuration.AddCommandLine([$"Orleans:Replication:RefuseBreakingChanges={setting}"]);
+            builder.Services.AddSingleton(new DevelopmentMode(isDevelopment));
+            builder.UseOrleans(silo => _ = hasReplicas ? silo.AddRaftReplication() : silo.UseRemoteRaftReplication(_ => { }));
+            using var provider = builder.Services.BuildServiceProvider();
+            var options = provider.GetRequiredService<IOptions<RaftReplicationOptions>>().Value;
+
+            Assert.Equal((expected, true), (options.RefuseBreakingChanges, options.StrictGrains));
+        }
+    }
+
     private static bool IsRequired(IServiceCollection services)
     {
         using var provider = services.BuildServiceProvider();

@@ -41,12 +41,13 @@ public sealed class SerializerChoiceTests
 
     [Fact]
     [Trait("Takes", "medium")]
-    public async Task The_start_warns_only_if_a_provider_with_data_gets_another_serializer()
+    public async Task Without_the_option_the_start_warns_only_if_a_provider_with_data_gets_another_serializer()
     {
         using var log = new OrdinaryCodeTests.Entries();
         var isBinary = false;
         await using var silos = await TestSilos.CreateAsync(1, silo => silo
             .ConfigureLogging(logging => logging.AddProvider(log))
+            .AddRaftReplication(options => options.RefuseBreakingChanges = false)
             .AddRaftGrainStorage("used", options => options.UseBinarySerializer = isBinary)
             .AddRaftGrainStorage("empty", options => options.UseBinarySerializer = isBinary));
         await WriteAsync("first");

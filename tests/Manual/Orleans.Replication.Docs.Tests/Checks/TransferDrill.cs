@@ -9,7 +9,6 @@ const long Opening = 100;
 var isSharded = args.Contains("shard");
 var builder = new InProcessTestClusterBuilder(3).AddRaftReplication(options =>
 {
-    options.StrictGrains = true;
     if (isSharded)
         options.Shards["bank"] = new() { Count = 2 };
     else

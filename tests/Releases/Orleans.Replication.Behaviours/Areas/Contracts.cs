@@ -97,7 +97,7 @@ public static partial class Contracts
     public static async Task BreakBesideConverter(Facts facts, Tool tool)
     {
         var build = typeof(MaskedKeeper);
-        await using var cluster = await Cluster.StartAsync(silo => Configure(silo, build));
+        await using var cluster = await Cluster.StartAsync(silo => Configure(silo, build), ["RefuseBreakingChanges=false"]);
         await Builds.StoreAsync(cluster.Silos[0], "ann", new Customer { Account = "DE12", Credit = 5 });
         await cluster.SettleAsync();
         build = typeof(MisreadingKeeper);
@@ -111,7 +111,7 @@ public static partial class Contracts
     public static async Task FirstRecordBesideConverter(Facts facts, Tool tool)
     {
         var build = typeof(MaskedKeeper);
-        await using var cluster = await Cluster.StartAsync(silo => Configure(silo, build));
+        await using var cluster = await Cluster.StartAsync(silo => Configure(silo, build), ["RefuseBreakingChanges=false"]);
         await cluster.SettleAsync();
         build = typeof(MisreadingKeeper);
         await cluster.RestartAsync();

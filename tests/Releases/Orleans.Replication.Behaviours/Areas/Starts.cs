@@ -62,7 +62,7 @@ public static class Starts
                 .ConfigureEndpoints(IPAddress.Loopback, ((IPEndPoint)port.LocalEndPoint!).Port, gatewayPort: 0)
                 .Configure<SiloMessagingOptions>(options => options.ResponseTimeout = Cluster.CallTimeout)
                 .AddRaftReplication(options => options.DataDirectory = Path.Combine(folder.FullName, name))
-                .AddRaftReplication(options => options.RequireExistingCluster = false)
+                .AddRaftReplication(options => options.RequireExistingCluster = options.StrictGrains = false)
                 .AddRaftGrainDirectory("raft")
                 .AddRaftGrainStorageAsDefault());
             return builder.Build();

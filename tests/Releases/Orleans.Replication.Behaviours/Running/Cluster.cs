@@ -176,8 +176,10 @@ public sealed class Cluster : IAsyncDisposable
     private HostApplicationBuilder NewHost(string[] settings)
     {
         var builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.Configuration.AddCommandLine(
-            [.. settings.Append($"AccessToken=access-{AdminToken}").Select(setting => $"Orleans:Replication:{setting}")]);
+
+        // Several behaviours are habits that need this opt-out.
+        string[] all = ["StrictGrains=false", .. settings, $"AccessToken=access-{AdminToken}"];
+        builder.Configuration.AddCommandLine([.. all.Select(setting => $"Orleans:Replication:{setting}")]);
         var level = Enum.Parse<LogLevel>(Environment.GetEnvironmentVariable("LOG") ?? "Error");
         builder.Logging.AddConsole(options => options.LogToStandardErrorThreshold = level).SetMinimumLevel(level);
         return builder;

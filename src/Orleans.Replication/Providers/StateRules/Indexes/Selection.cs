@@ -26,7 +26,7 @@ internal readonly record struct Selection(IReadOnlyList<byte[]> Keys, string? Pr
     /// <summary>Refuses a write with this state; null if the fault is not the writer's.</summary>
     public UnindexableStateException? Refusal { get; private init; }
 
-    /// <summary>True if the state can be read in a moment, after the lookup of a renamed class.</summary>
+    /// <summary>True if the state can be read in a moment, after the lookup of a renamed class or the silo's start.</summary>
     public bool IsPending { get; init; }
 
     /// <summary>Runs the selector of an index, and checks the limits.</summary>
@@ -119,7 +119,7 @@ internal sealed class SelectedRecord(ReadOnlyMemory<byte> key, StateRecord recor
         {
             return access.TryRead(Key, record, out var state)
                 ? (state, new([]))
-                : (null, new([], $"The state of {grain} waits for the lookup of a renamed class.") { IsPending = true });
+                : (null, new([], $"The state of {grain} waits for the lookup of a renamed class, or for the start.") { IsPending = true });
         }
         catch (Exception error) when (error is not OutOfMemoryException)
         {

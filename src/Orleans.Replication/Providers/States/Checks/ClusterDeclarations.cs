@@ -9,10 +9,6 @@ using Orleans.Serialization.TypeSystem;
 
 namespace Orleans.Replication.Providers.States.Checks;
 
-/// <summary>Marks a grain class of ours that also uses states which its constructor does not declare.</summary>
-[AttributeUsage(AttributeTargets.Class)]
-internal sealed class UndeclaredStatesAttribute : Attribute;
-
 /// <summary>
 /// The replicated states that the grain classes of the cluster declare. Each silo publishes its own in its manifest, so a
 /// client knows them without the classes. Thread-safe.
@@ -22,6 +18,9 @@ internal sealed class ClusterDeclarations(IServiceProvider services) : IGrainPro
 {
     private const string Property = "replication-states";
     private const string Unchecked = "*";
+
+    /// <summary>Stands for <see cref="AllowUndeclaredStatesAttribute"/>. Release 0.8.0 takes it for a state that nobody uses.</summary>
+    private static readonly Declared AnyOther = new("*", ReplicationGroups.Default, "undeclared", Types: null);
 
     private readonly ConcurrentDictionary<Type, string?> _names = [];
     private Tuple<ClusterManifest, Dictionary<GrainType, Declared[]?>>? _known;
@@ -43,7 +42,9 @@ internal sealed class ClusterDeclarations(IServiceProvider services) : IGrainPro
             {
                 ReadLease = ReadChoices.Parse(one.State.ReadLease) ?? default,
             });
-        if (grainClass.IsAssignableTo(typeof(IManagementGrain)) || grainClass.IsDefined(typeof(UndeclaredStatesAttribute)))
+        if (grainClass.IsDefined(typeof(AllowUndeclaredStatesAttribute)))
+            all = all.Append(AnyOther);
+        if (grainClass.IsAssignableTo(typeof(IManagementGrain)))
             properties[Property] = Unchecked;
         else if (all.ToList() is [_, ..] declared)
             properties[Property] = JsonSerializer.Serialize(declared);
@@ -58,7 +59,7 @@ internal sealed class ClusterDeclarations(IServiceProvider services) : IGrainPro
             return null;
         foreach (var one in declared)
         {
-            if (one.Name == name && one.Group == group && Fits(one, facet))
+            if ((one.Name == name && one.Group == group && Fits(one, facet)) || one == AnyOther)
                 return null;
         }
 
@@ -98,7 +99,7 @@ internal sealed class ClusterDeclarations(IServiceProvider services) : IGrainPro
         $"A write goes to {used} of {grain}, but its grain class declares {List(declared)}. So the "
         + "grain does not see what is written. "
         + "Correct the reference, or get it with group.ReferenceOf<TState>(grain). For data without "
-        + "a grain, use a grain type without a class.";
+        + "a grain, use a grain type without a class. If the write is intended, give the grain class [AllowUndeclaredStates].";
 
     private static string List(Declared[] declared) =>
         declared is [] ? "no replicated state" : string.Join(", ", declared.Select(one => $"{one}").Distinct());

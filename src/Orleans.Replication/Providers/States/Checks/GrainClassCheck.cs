@@ -21,7 +21,7 @@ internal sealed class GrainClassCheck(
     {
         foreach (var grainClass in grains.Value.Classes)
         {
-            if (grainClass.IsDefined(typeof(ReplicatedAttribute), inherit: true))
+            if (grainClass.GetCustomAttribute<ReplicatedAttribute>(inherit: true) is { AllowGrainStorage: false })
                 CheckGrainStorage(grainClass);
             foreach (var (facet, declared) in ClusterDeclarations.Of(grainClass))
                 ReadChoices.Check(grainClass, facet, declared);
@@ -31,7 +31,8 @@ internal sealed class GrainClassCheck(
             {
                 strictness.Report((grainClass, state.Name), () =>
                     $"Orleans cannot activate the grain class {grainClass}, because its parameter '{state.Name}' has no "
-                    + $"attribute. Write [ReplicatedState(\"{state.Name}\")] before it.");
+                    + $"attribute. Write [ReplicatedState(\"{state.Name}\")] before it. "
+                    + "If your own activator passes it, make it optional.");
             }
         }
     }
@@ -61,7 +62,8 @@ internal sealed class GrainClassCheck(
                 $"The grain class {grainClass} has [Replicated], and {storage}. Each silo loads its "
                 + "own copy of that state, and "
                 + "does not see the writes of the others. Use [ReplicatedState] IReplicatedState<T> "
-                + "instead, or remove [Replicated].");
+                + "instead, or remove [Replicated]. If each call reads that state again, or nothing changes it, write "
+                + "[Replicated(AllowGrainStorage = true)].");
         }
     }
 }

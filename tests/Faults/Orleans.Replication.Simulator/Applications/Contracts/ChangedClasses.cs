@@ -1,4 +1,5 @@
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Newtonsoft.Json;
 using Orleans.Configuration;
 using Orleans.Replication.Cluster.Shards;
@@ -25,6 +26,13 @@ internal static class ChangedClasses
         HasServed,
         WithoutOption,
         WithOption,
+    }
+
+    public enum Moment
+    {
+        AfterStartupTasks,
+        AtRead,
+        AtWrite,
     }
 
     [Scenario]
@@ -262,30 +270,108 @@ internal static class ChangedClasses
         await starting;
     }
 
-    /// <summary>The old silos never use the state, so they describe it only when they stop.</summary>
     [Scenario]
-    public static async Task An_old_silo_that_notes_late_does_not_hide_the_break_of_the_new_build(Simulation sim)
+    public static async Task A_break_beside_a_converter_stops_the_silo_before_it_is_ready_or_uses_the_state(Simulation sim, Moment moment)
     {
-        var it = await DeviceCluster.StartAsync(sim, settings => settings with { StoresBinary = false });
-        await it.Deployment.RollOutAsync(WithConverter(it.With(typeof(First), refuses: false)));
-        await it.RequireStartAsync(it.Silos[0], WithConverter(it.With(typeof(Breaking), refuses: false)));
-        it.RequireWarnings(0);
+        var it = await DeviceCluster.StartAsync(sim, settings => WithConverter(settings with { Silos = 1, StoresBinary = false }));
+        var silo = it.Silos[0];
+        HealthStatus? health = null;
+        Task? use = null;
+        var breaking = WithConverter(it.With(typeof(Breaking)));
 
-        await it.RequireStartAsync(it.Silos[0], it.Deployment.Settings);
+        await it.RequireRefusalAsync(silo, breaking with { More = breaking.More + (builder => builder.AddStartupTask(RunTaskAsync)) });
+
+        sim.Require(health == HealthStatus.Unhealthy, $"During the startup task, the readiness was {health}.");
+        sim.Require(use is null || $"{use.Exception}".Contains("which now means", StringComparison.Ordinal), $"The use: {use?.Exception}");
+        await it.RequireRefusalAsync(silo, breaking);
+        await it.RequireStartAsync(silo, WithConverter(it.With(typeof(First))));
+        await it.RequireActiveAsync();
+
+        async Task RunTaskAsync(IServiceProvider services, CancellationToken stopping)
+        {
+            var checks = services.GetRequiredService<HealthCheckService>();
+            health = (await checks.CheckHealthAsync(check => check.Tags.Contains("ready"), stopping)).Status;
+            var key = moment == Moment.AtRead ? "a" : "new";
+            var device = services.GetRequiredService<IGrainFactory>().GetGrain<IDevice>(GrainId.Create(DeviceBuilds.Type, key));
+            use = moment == Moment.AtRead ? (Task)device.ReadStatus() : moment == Moment.AtWrite ? device.Activate() : null;
+            await Task.WhenAny(use ?? Task.CompletedTask);
+        }
+    }
+
+    [Scenario]
+    public static async Task Without_the_option_a_break_beside_a_converter_warns_before_any_use(Simulation sim)
+    {
+        var it = await DeviceCluster.StartAsync(sim, settings => WithConverter(settings with { StoresBinary = false }));
+        await it.RequireStartAsync(it.Silos[0], WithConverter(it.With(typeof(Breaking), refuses: false)));
         it.RequireWarnings(1);
+
+        // The stop of an old silo must not look like a rollback.
         await it.Silos[1].StopAsync();
         var status = await it.Terminal.RequireAsync("status");
         sim.Require(status.Says("would misread"), $"{status}");
-
-        static Settings WithConverter(Settings settings) => settings with
-        {
-            More = silo =>
-            {
-                settings.More!(silo);
-                silo.Configure<OrleansJsonSerializerOptions>(json => json.JsonSerializerSettings.Converters.Add(new IdleConverter()));
-            },
-        };
     }
+
+    [Scenario]
+    public static async Task A_renamed_grain_class_is_refused_until_that_is_accepted(Simulation sim, Storage storage)
+    {
+        var it = await DeviceCluster.StartAsync(sim, settings => In(storage, settings));
+        var renamed = it.With(typeof(Renamed));
+
+        await it.RequireRefusalAsync(it.Silos[0], renamed, "would start empty");
+        var refusal = await it.RequireRefusalAsync(it.Silos[0], renamed, "[GrainType(\"device\")]");
+        await it.RequireStartAsync(it.Silos[0], it.With(typeof(Renamed), refuses: true, DeviceCluster.PermitIn(refusal)));
+        await it.RequireStartAsync(it.Silos[1], renamed);
+        await it.RequireStartAsync(it.Silos[0], it.With(typeof(First)));
+        await it.RequireActiveAsync();
+        it.RequireWarnings(0);
+    }
+
+    [Scenario]
+    public static async Task A_grain_class_without_records_may_be_renamed(Simulation sim)
+    {
+        var it = await DeviceCluster.StartAsync(sim, settings => settings with { Silos = 1 }, stores: false);
+        await it.RequireStartAsync(it.Silos[0], it.With(typeof(Renamed)));
+        it.RequireWarnings(0);
+    }
+
+    /// <summary>The silo once had that state too, but its last build did not.</summary>
+    [Scenario]
+    public static async Task A_silo_with_another_role_may_add_a_state_with_the_class_of_one_that_it_lacks(Simulation sim)
+    {
+        var it = await DeviceCluster.StartAsync(sim);
+        await it.RequireStartAsync(it.Silos[0], it.With(null));
+        await it.RequireStartAsync(it.Silos[0], it.With(typeof(Renamed)));
+        it.RequireWarnings(0);
+    }
+
+    /// <summary>The later builds declare no state with records, so only the provider shows the change.</summary>
+    [Scenario]
+    public static async Task A_provider_with_data_gets_another_serializer_only_on_purpose(Simulation sim, Storage storage)
+    {
+        var it = await DeviceCluster.StartAsync(sim, settings => In(storage, settings with { HasWorker = true }));
+        var switched = it.With(null) with { StoresBinary = false };
+        const string permit = "serializer/storage/Default@JsonGrainStorageSerializer";
+
+        await it.RequireRefusalAsync(it.Deployment.Nodes[^1], switched, permit);
+        await it.RequireRefusalAsync(it.Silos[0], switched, permit);
+        await it.RequireStartAsync(it.Silos[0], it.With(null, refuses: true, permit));
+        await it.RequireStartAsync(it.Silos[0], it.With(typeof(First)) with { StoresBinary = true });
+        await it.RequireActiveAsync();
+    }
+
+    [Scenario]
+    public static async Task An_empty_provider_may_get_another_serializer(Simulation sim, Storage storage)
+    {
+        var it = await DeviceCluster.StartAsync(sim, settings => In(storage, settings with { HasWorker = true }), stores: false);
+        await it.RequireStartAsync(it.Deployment.Nodes[^1], it.With(typeof(First)) with { StoresBinary = false });
+        it.RequireWarnings(0, "has the serializer");
+    }
+
+    private static Settings WithConverter(Settings settings) => settings with
+    {
+        More = settings.More + (silo =>
+            silo.Configure<OrleansJsonSerializerOptions>(json => json.JsonSerializerSettings.Converters.Add(new IdleConverter()))),
+    };
 
     private static Settings In(Storage storage, Settings settings) =>
         storage == Storage.InShards ? settings with { HasShards = true, Place = Settings.Set } : settings;

@@ -11,7 +11,7 @@ internal interface IDevice : IGrainWithStringKey
     Task<string> ReadStatus();
 }
 
-/// <summary>One grain type in five builds. A silo has its <see cref="Settings.DeviceClass"/>.</summary>
+/// <summary>One grain type in five builds, and one with another name. A silo has its <see cref="Settings.DeviceClass"/>.</summary>
 internal static class DeviceBuilds
 {
     public const string Type = "device";
@@ -31,7 +31,7 @@ internal static class DeviceBuilds
     }
 
     public static IEnumerable<Type> OtherThan(Type? build) =>
-        new[] { typeof(First), typeof(WithLevel), typeof(WithName), typeof(Breaking), typeof(BreakingWithLevel) }
+        new[] { typeof(First), typeof(WithLevel), typeof(WithName), typeof(Breaking), typeof(BreakingWithLevel), typeof(Renamed) }
             .Where(other => other != build);
 
     [GenerateSerializer]
@@ -72,6 +72,11 @@ internal static class DeviceBuilds
 
     [GrainType(Type)]
     internal sealed class First([PersistentState(State)] IPersistentState<Plain<Status>> state)
+        : DeviceGrain<Plain<Status>>(state, new(Status.Active));
+
+    /// <summary><see cref="First"/> with another grain type.</summary>
+    [GrainType("gadget")]
+    internal sealed class Renamed([PersistentState(State)] IPersistentState<Plain<Status>> state)
         : DeviceGrain<Plain<Status>>(state, new(Status.Active));
 
     /// <summary>A safe edit of <see cref="First"/>.</summary>

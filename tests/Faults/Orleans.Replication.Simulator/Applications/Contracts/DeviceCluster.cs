@@ -15,7 +15,7 @@ internal sealed class DeviceCluster(Simulation sim, Deployment deployment)
 
     public Terminal Terminal { get; } = new(deployment);
 
-    /// <summary>Starts the first build, with <see cref="RaftReplicationOptions.RefuseBreakingChanges"/>.</summary>
+    /// <summary>Starts the first build.</summary>
     /// <param name="stores">False to leave the state without a record.</param>
     public static async Task<DeviceCluster> StartAsync(Simulation sim, Func<Settings, Settings>? change = null, bool stores = true)
     {
@@ -29,7 +29,7 @@ internal sealed class DeviceCluster(Simulation sim, Deployment deployment)
         return it;
     }
 
-    public static string PermitIn(string message) => Regex.Match(message, "contract/device/device@[0-9a-f]{16}").Value;
+    public static string PermitIn(string message) => Regex.Match(message, "contract/[a-z]+/device@[0-9a-f]{16}").Value;
 
     public Settings With(Type? build, bool refuses = true, params string[] permits) =>
         With(deployment.Settings, build, refuses, permits);

@@ -39,7 +39,7 @@ internal sealed class PurseGrain(
         var result = await bank.TransactAsync(new GroupTransaction()
             .Require(outcomes.Reference, id, version: 0)
             .ApplyOrCancel(account.Reference, purse => purse.Add(paid))
-            .Apply(target, purse => purse.Add(received))
+            .Apply(target, purse => purse.Add(received), out _)
             .Set(outcomes.Reference, id, true, keepId));
         if (result.Committed)
             return true;

@@ -51,7 +51,7 @@ internal static class CancelledTransfers
 
     private static IReplicationGroup GroupOf(IServiceProvider services) => services.GetRequiredService<IReplicationGroup>();
 
-    private static StateReference<int> Purse(int number) => new(GrainId.Create("purse", $"{number}"), "coins");
+    private static StateReference<int> Purse(int number) => new(GrainId.Create("coin-purse", $"{number}"), "coins");
 }
 
 [GenerateSerializer, Alias("Simulator.AddCoins")]

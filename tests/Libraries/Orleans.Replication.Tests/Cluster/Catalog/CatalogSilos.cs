@@ -96,6 +96,7 @@ internal sealed class CatalogSilos : IAsyncDisposable
         builder.UseOrleansClient(client => client
             .UseLocalhostClustering(Cluster.GatewayPort(0), service)
             .Configure<ClusterOptions>(cluster => cluster.ClusterId = ClusterOptions.DefaultClusterId)
+            .Configure<RaftReplicationOptions>(options => options.StrictGrains = false) // It also writes names that no class declares.
             .AddRaftReplication(Connect));
         _clients.Add(builder.Build());
         await _clients[^1].StartInTimeAsync();

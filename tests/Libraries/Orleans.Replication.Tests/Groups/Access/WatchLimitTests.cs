@@ -12,7 +12,7 @@ namespace Orleans.Replication.Tests.Groups.Access;
 /// <summary>The watches of all shards fit on one connection. One group stands for each of the shards.</summary>
 public sealed class WatchLimitTests
 {
-    private static readonly GrainId Grain = GrainId.Create("ledger", "1");
+    private static readonly GrainId Grain = GrainId.Create("watched", "1");
 
     private static CancellationToken Cancelled => TestContext.Current.CancellationToken;
 

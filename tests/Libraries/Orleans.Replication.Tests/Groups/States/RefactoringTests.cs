@@ -2,6 +2,7 @@ using System.Collections.Immutable;
 using System.Text;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
+using Orleans.Configuration;
 using Orleans.Hosting;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
@@ -229,6 +230,7 @@ public sealed class RefactoringTests(RefactoringTests.Silo silo) : IClassFixture
 
         private Silo(OrdinaryCodeTests.Entries log)
             : base(1, silo => silo.ConfigureLogging(logging => logging.AddProvider(log))
+                .Configure<RaftReplicationOptions>(options => options.StrictGrains = false)
                 .AddRaftLogConsistencyProvider(LedgerGrain.ProviderName).AddRaftTransactionalStateStorageAsDefault()
                 .Services.AddSingleton<IGrainStorageSerializer, OrleansGrainStorageSerializer>()) =>
             Log = log;

@@ -5,6 +5,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 using Orleans.Configuration;
 using Orleans.Hosting;
+using Orleans.Replication.Serialization.Classes;
 using Orleans.Replication.Testing;
 using Orleans.Replication.Tests.Silos;
 using Orleans.Runtime;
@@ -88,7 +89,7 @@ public sealed class OrdinaryCodeTests(OrdinaryCodeTests.Strict strict, OrdinaryC
     }
 
     [Fact]
-    public async Task By_default_such_a_grain_works_with_one_warning()
+    public async Task Without_the_option_such_a_grain_works_with_one_warning()
     {
         foreach (var key in new[] { _key, _key + "2" })
         {
@@ -106,7 +107,6 @@ public sealed class OrdinaryCodeTests(OrdinaryCodeTests.Strict strict, OrdinaryC
     {
         Assert.Single(lenient.Log.Of(LogLevel.Warning, $"{nameof(StoredGrain)} has [Replicated]"));
         var error = await Assert.ThrowsAsync<ReplicationConfigurationException>(() => TestSilos.CreateAsync(1, silo => silo
-            .Configure<RaftReplicationOptions>(options => options.StrictGrains = true)
             .Configure<GrainTypeOptions>(types => types.Classes.Add(typeof(StatefulGrain)))));
         Assert.Contains("Grain<T>", error.Message, StringComparison.Ordinal);
     }
@@ -146,8 +146,34 @@ public sealed class OrdinaryCodeTests(OrdinaryCodeTests.Strict strict, OrdinaryC
             one => one.Add(), Cancelled));
     }
 
+    [Theory]
+    [InlineData("members/{0}/range")]
+    [InlineData("contract/{0}/range@0123456789abcdef")]
+    public async Task Swapped_members_are_read_only_with_an_entry_for_that_state(string entry)
+    {
+        var grain = GrainId.Create(_key, "a");
+        var swapped = Group.GetState(new StateReference<SwappedRange>(grain, "range"));
+        await Group.GetState(new StateReference<Range>(grain, "range")).WriteAsync(new() { Low = 1, High = 9 }, 0, Cancelled);
+
+        var error = await Assert.ThrowsAsync<ReplicationConfigurationException>(async () => await swapped.ReadAsync());
+        Assert.Contains($"'members/{_key}/range'", error.Message, StringComparison.Ordinal);
+
+        strict.Services(0).GetRequiredService<Strictness>().Permits.Add(entry.Replace("{0}", _key, StringComparison.Ordinal));
+        Assert.Equal(9, (await swapped.ReadAsync()).Low);
+    }
+
+    /// <summary>Its silo has started, although the class has grain storage too.</summary>
     [Fact]
-    public async Task By_default_an_undeclared_name_works_with_one_warning()
+    public async Task A_grain_class_can_allow_grain_storage_and_undeclared_states()
+    {
+        var declared = Group.ReferenceOf<Hits>(GrainId.Create("reloading", _key));
+
+        Assert.Equal("hits", declared.StateName);
+        Assert.Equal(1, await Group.GetState(declared with { StateName = "further" }).ApplyAsync(one => one.Add(), Cancelled));
+    }
+
+    [Fact]
+    public async Task Without_the_option_an_undeclared_name_works_with_one_warning()
     {
         var state = lenient.Services(0).GetRequiredService<IReplicationGroup>().GetState(
             new StateReference<Hits>(Declaring, "further"));
@@ -162,8 +188,7 @@ public sealed class OrdinaryCodeTests(OrdinaryCodeTests.Strict strict, OrdinaryC
     {
         var builder = new InProcessTestClusterBuilder(1).AddRaftReplication();
         builder.Options.ConfigureFileLogging = false;
-        builder.ConfigureClient(
-            client => client.AddRaftReplication().Configure<RaftReplicationOptions>(options => options.StrictGrains = true));
+        builder.ConfigureClient(client => client.AddRaftReplication());
         await using var cluster = builder.Build();
         await cluster.DeployAsync(Cancelled);
         var group = cluster.Client.ServiceProvider.GetRequiredService<IReplicationGroup>();
@@ -262,7 +287,7 @@ public sealed class OrdinaryCodeTests(OrdinaryCodeTests.Strict strict, OrdinaryC
         Group.GetState(new StateReference<T>(GrainId.Create("no class", _key), name));
 
     public sealed class Strict()
-        : TestSilos(1, silo => silo.Configure<RaftReplicationOptions>(options => options.StrictGrains = true));
+        : TestSilos(1, silo => silo.Configure<GrainTypeOptions>(types => types.Classes.Add(typeof(ReloadingGrain))));
 
     public sealed class Lenient : TestSilos
     {
@@ -273,6 +298,7 @@ public sealed class OrdinaryCodeTests(OrdinaryCodeTests.Strict strict, OrdinaryC
 
         private Lenient(Entries log)
             : base(1, silo => silo
+                .Configure<RaftReplicationOptions>(options => options.StrictGrains = false)
                 .ConfigureLogging(
                     logging => logging.AddProvider(log).AddFilter("Orleans.Replication.Operations", LogLevel.Debug))
                 .Configure<GrainTypeOptions>(
@@ -292,6 +318,22 @@ public sealed class OrdinaryCodeTests(OrdinaryCodeTests.Strict strict, OrdinaryC
 
         [Operation]
         public void Redeem(string code) => Count += LengthOf(code) > 0 ? 1 : throw new ArgumentException("The code is empty.");
+    }
+
+    [GenerateSerializer]
+    public sealed class Range
+    {
+        [Id(0)] public int Low { get; set; }
+
+        [Id(1)] public int High { get; set; }
+    }
+
+    [GenerateSerializer]
+    public sealed class SwappedRange
+    {
+        [Id(1)] public int Low { get; set; }
+
+        [Id(0)] public int High { get; set; }
     }
 
     [GenerateSerializer, Immutable]
@@ -423,6 +465,12 @@ public sealed class OrdinaryCodeTests(OrdinaryCodeTests.Strict strict, OrdinaryC
     private sealed class StoredGrain([PersistentState("price")] IPersistentState<int> price) : Grain, IGrainWithStringKey
     {
         public int Price => price.State;
+    }
+
+    [Replicated(AllowGrainStorage = true), AllowUndeclaredStates, GrainType("reloading")]
+    private sealed class ReloadingGrain([ReplicatedState("hits")] IReplicatedState<Hits> hits) : Grain<int>, IGrainWithStringKey
+    {
+        public int Count => hits.Value.Count;
     }
 
     [Replicated]

@@ -1,4 +1,6 @@
 using Microsoft.Extensions.DependencyInjection;
+using Orleans.Replication.Groups;
+using Orleans.Replication.Providers.States;
 using Orleans.Replication.Tests.Grains;
 using Orleans.Replication.Tests.Silos;
 
@@ -55,8 +57,9 @@ public sealed class WrongGrainTests(OneSilo one) : IClassFixture<OneSilo>
     public async Task A_state_that_cannot_be_read_as_its_type_fails_only_the_call()
     {
         var grain = one.Silo.Grains.GetGrain<IReplicatedBasketGrain>("damaged");
-        var group = one.Silo.Services.GetRequiredService<IReplicationGroup>();
-        await group.GetState(new StateReference<Guid>(grain.GetGrainId(), "basket")).WriteAsync(Guid.NewGuid(), cancellationToken: TestContext.Current.CancellationToken);
+        var group = one.Silo.Services.GetRequiredKeyedService<IGroupClient>(ReplicationGroups.Default);
+        var unguarded = new ReplicatedState<Guid>(group, new(grain.GetGrainId(), "basket"), holder: null, one.Silo.Services);
+        await unguarded.WriteAsync(Guid.NewGuid(), expectedVersion: null, TestContext.Current.CancellationToken);
         var error = await Assert.ThrowsAsync<ReplicationConfigurationException>(async () => await grain.ReadTotal(ReadConsistency.Stale));
         Assert.Contains("cannot be read as Orleans.Replication.Tests.Grains.Basket", error.Message, StringComparison.Ordinal);
         Assert.Null(one.Silo.Group.GetStatus().Fault);

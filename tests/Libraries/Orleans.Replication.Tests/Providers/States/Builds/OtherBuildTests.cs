@@ -21,7 +21,19 @@ public sealed class OtherBuildTests
     private static CancellationToken Cancelled => TestContext.Current.CancellationToken;
 
     [Fact]
-    public async Task By_default_calls_that_lose_a_member_take_effect_and_share_one_warning()
+    public async Task An_operation_class_can_allow_the_loss_of_a_member()
+    {
+        var rollout = new Rollout(typeof(Added), typeof(First), isStrict: true);
+        var state = rollout.State<Shelf<Added>>();
+
+        await state.ApplyAsync(new StoreAnyway<Added>(Owned), Cancelled);
+
+        Assert.Equal(Owned with { Owner = null }, state.Value.Item);
+        Assert.Contains("does not have the member First.Owner", Assert.Single(rollout.Warnings), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Without_the_option_calls_that_lose_a_member_take_effect_and_share_one_warning()
     {
         var rollout = new Rollout(typeof(Added), typeof(First), isStrict: false);
         var state = rollout.State<Shelf<Added>>();
@@ -47,7 +59,7 @@ public sealed class OtherBuildTests
     }
 
     [Fact]
-    public async Task By_default_a_member_of_the_state_that_a_new_id_resets_only_causes_a_warning()
+    public async Task Without_the_option_a_member_of_the_state_that_a_new_id_resets_only_causes_a_warning()
     {
         var rollout = new Rollout(typeof(First), typeof(Moved), isStrict: false);
 
@@ -57,7 +69,7 @@ public sealed class OtherBuildTests
     }
 
     [Fact]
-    public async Task By_default_a_member_of_the_operation_that_a_new_id_resets_only_causes_a_warning()
+    public async Task Without_the_option_a_member_of_the_operation_that_a_new_id_resets_only_causes_a_warning()
     {
         var rollout = new Rollout(typeof(First), typeof(Moved), isStrict: false);
 
@@ -210,6 +222,12 @@ public sealed class OtherBuildTests
     internal sealed record ExactTally : IReplicatedOperation<int, decimal>
     {
         public OperationResult<int, decimal> Apply(int state, in OperationContext context) => (state + 1, 100m);
+    }
+
+    [GenerateSerializer, AllowLostMembers]
+    internal sealed record StoreAnyway<T>(T Item) : IReplicatedOperation<Shelf<T>, string>
+    {
+        public OperationResult<Shelf<T>, string> Apply(Shelf<T> state, in OperationContext context) => (state, state.Store(Item));
     }
 
     [GenerateSerializer]

@@ -17,8 +17,9 @@ public sealed class TransactionFailoverTests
 
     private static readonly TestGroupOptions Impatient = new() { ProposalTimeout = TimeSpan.FromSeconds(3), ReadTimeout = TimeSpan.FromSeconds(1) };
 
-    private readonly StateReference<Basket>[] _accounts = [.. Enumerable.Range(0, Accounts).Select(i => new StateReference<Basket>(GrainId.Create("account", $"{i}"), "money"))];
-    private readonly StateReference<Basket> _count = new(GrainId.Create("account", "all"), "transfers");
+    private readonly StateReference<Basket>[] _accounts =
+        [.. Enumerable.Range(0, Accounts).Select(i => new StateReference<Basket>(GrainId.Create("purse", $"{i}"), "money"))];
+    private readonly StateReference<Basket> _count = new(GrainId.Create("purse", "all"), "transfers");
     private readonly ConcurrentBag<(long From, long To)> _steps = [];
     private int _acknowledged;
     private int _unknown;

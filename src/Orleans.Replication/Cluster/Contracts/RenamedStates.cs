@@ -1,0 +1,70 @@
+using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Serialization.Contracts;
+
+namespace Orleans.Replication.Cluster.Contracts;
+
+/// <summary>
+/// Finds a new state that is probably a stored one under another name. Its grains would start empty.
+/// </summary>
+/// <remarks>
+/// A state that this build lacks may belong to silos with another role. So it counts only with evidence that it was this silo's:
+/// the last build in the data folder had it, or it has the grain type or the grain class of the new state.
+/// </remarks>
+/// <param name="folder">Null on a silo without a replica.</param>
+internal sealed class RenamedStates(IDeclaredContracts declared, DataRoutes routes, RecordSearch records, ServedContracts? folder)
+{
+    /// <summary>Returns the former address of each of these states that has one with records.</summary>
+    /// <param name="added">States that the cluster has not noted.</param>
+    /// <exception cref="ReplicationUnavailableException">The group <c>default</c> has not answered.</exception>
+    public async Task<Dictionary<StateAddress, StateAddress>> FindAsync(
+        IReadOnlyList<DeclaredContract> added, NotedContracts noted, CancellationToken cancellationToken)
+    {
+        Dictionary<StateAddress, StateAddress> found = [];
+        if (added.Count == 0 || noted.States.Keys.All(declared.HasName))
+            return found;
+        var catalog = await routes.ReadCatalogAsync(cancellationToken).ConfigureAwait(false);
+        var vanished = FindVanished(noted, catalog).FindAll(one => added.Any(one.MayHaveBecome));
+        var hasRecords = await records.SearchAsync([.. vanished.Select(one => (one.Address, one.Place))], cancellationToken)
+            .ConfigureAwait(false);
+
+        // A doubt counts as a record.
+        vanished.RemoveAll(one => !hasRecords.GetValueOrDefault(one.Address, true));
+        foreach (var own in added)
+        {
+            var former = vanished.Where(one => one.MayHaveBecome(own)).MaxBy(one => one.Address.StateName == own.Address.StateName);
+            if (former is null)
+                continue;
+            found[own.Address] = former.Address;
+            vanished.Remove(former);
+        }
+
+        return found;
+    }
+
+    /// <summary>Leaves out a state that the catalog has forgotten, or has in another provider. Its data was given up.</summary>
+    private List<VanishedState> FindVanished(NotedContracts noted, CatalogContent catalog)
+    {
+        var ofLastBuild = folder?.ReadLastBuild() ?? [];
+        return
+        [
+            .. from state in noted.States
+               where !declared.HasName(state.Key)
+               let entry = catalog.Find(state.Key.CatalogName)
+               let place = entry?.Places.FirstOrDefault(one => one == state.Key.Provider || DataNames.KindOf(one) == state.Key.Provider)
+               where place is not null
+               select new VanishedState(state.Key, place, state.Value, entry!.GrainClasses, state.Value.Served.Any(ofLastBuild.Contains)),
+        ];
+    }
+
+    private sealed record VanishedState(
+        StateAddress Address, string Place, NotedContract Noted, IReadOnlyList<string> GrainClasses, bool WasInFolder)
+    {
+        private readonly Lazy<ContractSet?> _contract = new(() => Noted.Unpack());
+
+        public bool MayHaveBecome(DeclaredContract own) =>
+            (WasInFolder || Address.GrainType == own.Address.GrainType || GrainClasses.Contains(own.GrainClass))
+            && _contract.Value is { } set && set.States.GetValueOrDefault(Address) is { } state
+            && ContractRules.IsSuccessor(set, state, own);
+    }
+}
