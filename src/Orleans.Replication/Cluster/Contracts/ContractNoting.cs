@@ -63,12 +63,13 @@ internal sealed partial class ContractNoting(
 
     private int MaxBytes => Math.Min(MaxChangeBytes, options.Value.MaxCommandBytes / 2);
 
-    /// <summary>True if each of these contracts has served, as far as the data folder knows.</summary>
+    /// <summary>True if each of these contracts has served and may return, as far as the data folder knows.</summary>
     public bool HasServed(IReadOnlyList<DeclaredContract> states)
     {
         var noted = Local.States;
         var inFolder = _folder?.Read().ToHashSet() ?? [];
-        return states.All(own => inFolder.Contains(own.Hash) || ContractRules.HasServed(noted.GetValueOrDefault(own.Address), own.Hash));
+        return states.All(own => inFolder.Contains(own.Hash) || ContractRules.HasServed(noted.GetValueOrDefault(own.Address), own.Hash))
+            && !states.Any(own => Judge(own, noted.GetValueOrDefault(own.Address)).IsOutdated);
     }
 
     /// <summary>True if a contract that has not served has a break. Assumes that each state has records.</summary>
@@ -208,7 +209,8 @@ internal sealed partial class ContractNoting(
     private List<ContractVerdict> FindRefused(List<ContractVerdict> verdicts)
     {
         var broken = verdicts.FindAll(verdict => verdict.Break is not null);
-        return broken.Count == 0 ? broken : [.. broken.ExceptBy(_folder?.Read() ?? [], verdict => verdict.Own.Hash)];
+        var inFolder = broken.Count == 0 ? [] : _folder?.Read() ?? [];
+        return broken.FindAll(verdict => verdict.IsOutdated || !inFolder.Contains(verdict.Own.Hash));
     }
 
     private async Task<(NotedContracts Noted, List<ContractVerdict> Verdicts, List<TriggerVerdict> Triggers)> JudgeAsync(

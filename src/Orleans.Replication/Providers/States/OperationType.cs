@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.Reflection;
+using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Internals;
@@ -8,6 +9,7 @@ using Orleans.Replication.Providers.States.Checks;
 using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Serialization.Binary;
 using Orleans.Replication.Serialization.Builds;
+using Orleans.Replication.Serialization.Kept;
 using Orleans.Replication.Serialization.Shapes;
 using Orleans.Replication.Serialization.States;
 using Orleans.Replication.Tables;
@@ -20,7 +22,8 @@ namespace Orleans.Replication.Providers.States;
 /// <param name="Value">The object.</param>
 /// <param name="Unchanged">The record that it would have without any change.</param>
 /// <param name="MayBeSame">False if an operation's class has returned a new object. That counts as a write.</param>
-internal record struct OpenState(object? Value, ReadOnlySequence<byte> Unchanged, bool MayBeSame);
+/// <param name="Unknown">The members of the record that this build lacks; null for none.</param>
+internal record struct OpenState(object? Value, ReadOnlySequence<byte> Unchanged, bool MayBeSame, KeptMembers? Unknown);
 
 /// <summary>Runs the operations of one type.</summary>
 internal abstract class OperationType
@@ -76,7 +79,7 @@ internal sealed class OperationType<TState, TResult>(
         if (!before.IsEmpty)
             losses?.Read(before);
         var unchanged = before.IsEmpty ? new(Write(state, key).ToArray()) : before;
-        return new(state, unchanged, MayBeSame: true);
+        return new(state, unchanged, MayBeSame: true, states.Keeper.Find(before, state, key, DataNames.States));
     }
 
     /// <inheritdoc/>
@@ -117,7 +120,7 @@ internal sealed class OperationType<TState, TResult>(
 
         if (!isSame)
             states.RequireReadable(record, key, tables);
-        return isSame ? default : record;
+        return isSame ? default : states.Keeper.AddTo(record, (TState)state.Value!, state.Unknown);
     }
 
     /// <summary>

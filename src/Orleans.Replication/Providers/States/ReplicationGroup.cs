@@ -146,6 +146,10 @@ internal sealed class TransactionEncoder(string group, IServiceProvider services
     /// <summary>The layout of each operation, and the first step that has it.</summary>
     private readonly Dictionary<byte[], int> _layouts = [];
     private CollectionSteps? _collections;
+    private List<(int Step, StepKeeper Keep)>? _keepers;
+
+    /// <summary>Returns the body of a step, with the members of the stored record that this build lacks.</summary>
+    public delegate ValueTask<ReadOnlyMemory<byte>> StepKeeper(IGroupClient client, CancellationToken cancellationToken);
 
     /// <inheritdoc/>
     public ICollectionVisitor Collections => _collections ??= new(this, group, services);
@@ -209,11 +213,23 @@ internal sealed class TransactionEncoder(string group, IServiceProvider services
     public void Write<TState>(in StateReference<TState> state, TState value)
     {
         var record = new FieldWriter();
-        services.GetRequiredService<StateSerializer<TState>>().Serialize(value, record, KeyOf(state));
+        var key = KeyOf(state);
+        var states = services.GetRequiredService<StateSerializer<TState>>();
+        states.Serialize(value, record, key);
         CheckReference(state);
         OverwriteGuard?.CheckReplacement(state.Grain, state.StateName, Intended);
         AddStep(StateCommandKind.Write, state, record.WrittenMemory);
+        if (!states.Keeper.IsNeeded || _steps.Exists(step => step.Kind == StateCommandKind.Clear && step.Key.Span.SequenceEqual(key)))
+            return;
+        KeepInLastStep(async (client, stop) =>
+        {
+            var stored = await client.ReadStateAsync(key, ReadConsistency.Linearizable, null, stop).ConfigureAwait(false);
+            return await states.Keeper.AddToAsync(record.WrittenMemory, stored.Value, key, DataNames.States, stop).ConfigureAwait(false);
+        });
     }
+
+    /// <summary>Lets the last step get its final body just before the commit.</summary>
+    public void KeepInLastStep(StepKeeper keep) => (_keepers ??= []).Add((_steps.Count - 1, keep));
 
     /// <inheritdoc/>
     public void Clear<TState>(in StateReference<TState> state) => AddStep(StateCommandKind.Clear, state, default);
@@ -247,6 +263,8 @@ internal sealed class TransactionEncoder(string group, IServiceProvider services
     public async ValueTask<TransactionResult> ProposeAsync(
         IGroupClient client, byte[] origin, CancellationToken cancellationToken)
     {
+        foreach (var (step, keep) in _keepers ?? Enumerable.Empty<(int, StepKeeper)>())
+            _steps[step] = _steps[step] with { Body = await keep(client, cancellationToken).ConfigureAwait(false) };
         var time = SiloTime.Of(services);
         var order = services.GetService<LeasedStates>()?.Order;
         var answer = TransactionAnswer.Parse(

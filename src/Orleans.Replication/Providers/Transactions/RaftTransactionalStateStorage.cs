@@ -42,6 +42,12 @@ internal sealed class RaftTransactionalStateStorage<TState>(
     // The version of the blank header that a missing etag stands for, or 0. Null before the first load.
     private long? _blank;
 
+    // The unknown members of the versions that this instance has loaded or stored.
+    private KeptVersions _kept;
+
+    /// <summary>Null outside a silo, and for a serializer of the application.</summary>
+    public ValueKeeper? Keeper { get; init; }
+
     /// <summary>The grain and the name under which the members of the state are noted; default for none.</summary>
     public (GrainId Grain, string Name) Noted { get; init; }
 
@@ -72,7 +78,7 @@ internal sealed class RaftTransactionalStateStorage<TState>(
             await Gate.BeforeUseAsync(Noted.Grain.Type, CancellationToken.None).ConfigureAwait(false);
         for (var attempt = 0; attempt < LoadFence.MaxAttempts; attempt++)
         {
-            var (state, version, metadata) = await ReadAllAsync().ConfigureAwait(false);
+            var (state, version, metadata, kept) = await ReadAllAsync().ConfigureAwait(false);
             if (_blank is null && IsBlank(state) && RequireNew is not null)
                 await RequireNew().ConfigureAwait(false);
             var live = state.PendingStates.ToList();
@@ -86,6 +92,7 @@ internal sealed class RaftTransactionalStateStorage<TState>(
                 _own = own = (fenced, IsBlank(state) ? null : VersionETag.Format(fenced));
             }
 
+            _kept = kept.Between(first: null, abortAfter);
             _blank = own.ETag is null ? own.Version : 0;
             return new(own.ETag, state.CommittedState, state.CommittedSequenceId, state.Metadata, live);
         }
@@ -108,12 +115,26 @@ internal sealed class RaftTransactionalStateStorage<TState>(
 
         // Must be encoded before the first await, because the caller may change its metadata afterwards.
         var change = new TransactionalChange(serializer.SerializeToArray(metadata), [.. (statesToPrepare ?? []).Select(ToPrepared)], commitUpTo, abortAfter);
+        var kept = _kept.Between(first: null, abortAfter);
+        var prepared = change.Prepare.ToArray();
+        for (var i = 0; i < prepared.Length; i++)
+        {
+            var record = kept.Before(prepared[i].Sequence) is { } former
+                ? await Keeper!.AddToAsync(prepared[i].State, start: 0, statesToPrepare![i].State, former).ConfigureAwait(false)
+                : new(prepared[i].State, Kept: null);
+            prepared[i] = prepared[i] with { State = record.Bytes };
+            kept = kept.With(prepared[i].Sequence, record.Kept);
+        }
+
+        change = change with { Prepare = prepared };
         var result = await WriteAsync(change, expected).ConfigureAwait(false);
 
         // Orleans loads before it stores. Other callers may have loaded a new state through another instance.
         if (result.Status == CommandStatus.VersionMismatch && expectedETag is null && _blank is null
             && await ReadAllAsync().ConfigureAwait(false) is var found && IsBlank(found.State))
             result = await WriteAsync(change, found.Version).ConfigureAwait(false);
+        if (result.Status == CommandStatus.Ok)
+            _kept = kept.Between(commitUpTo, last: null);
         return result.Status switch
         {
             CommandStatus.Ok => VersionETag.Format(result.Version),
@@ -143,7 +164,7 @@ internal sealed class RaftTransactionalStateStorage<TState>(
         catch (ReplicationDiskFullException)
         {
             // A transactional state has no deletion. Writing a smaller state is the only way to free its space.
-            var (stored, _, _) = await ReadAllAsync().ConfigureAwait(false);
+            var (stored, _, _, _) = await ReadAllAsync().ConfigureAwait(false);
             var largest = stored.PendingStates.Select(one => one.State).Append(stored.CommittedState).Max(state => Encode(state).Length);
             if (change.Prepare.Any(prepared => prepared.State.Length > largest))
                 throw;
@@ -155,23 +176,34 @@ internal sealed class RaftTransactionalStateStorage<TState>(
     }
 
     /// <summary>Reads the state, linearizably, from one snapshot of a replica.</summary>
-    private async Task<(TransactionalStorageLoadResponse<TState> State, long Version, byte[] Metadata)> ReadAllAsync()
+    private async Task<(TransactionalStorageLoadResponse<TState> State, long Version, byte[] Metadata, KeptVersions Kept)> ReadAllAsync()
     {
         using var snapshot = await group().ReadAsync(TransactionStateTable.TableName, _all, CancellationToken.None).ConfigureAwait(false);
         if (!snapshot.TryGet(key, out var record))
-            return (new(), 0, serializer.SerializeToArray(new TransactionalStateMetaData()));
+            return (new(), 0, serializer.SerializeToArray(new TransactionalStateMetaData()), default);
 
         var header = TransactionalHeader.Decode(record.Value);
         var committed = snapshot.TryGet(TransactionStateTable.Committed(key), out var stored)
             ? await ReadAsync(FieldReader.Record(stored.Value).Rest()).ConfigureAwait(false)
             : new TState();
+        var kept = default(KeptVersions);
+        if (!stored.Value.IsEmpty)
+            kept = await AddKeptAsync(kept, header.Committed, FieldReader.Record(stored.Value).Rest(), committed).ConfigureAwait(false);
         var metadata = BinaryDecoder.Decode<TransactionalStateMetaData>(serializer.SessionPool, header.Metadata)
             ?? throw new InvalidDataException($"The metadata of {name} is null.");
         var pending = new List<PendingTransactionState<TState>>();
         foreach (var prepared in snapshot.ScanRange(TransactionStateTable.Prepared(key, header.Committed), TransactionStateTable.EndOfPrepared(key)))
-            pending.Add(await ToPendingAsync(prepared).ConfigureAwait(false));
-        return (new(null, committed, header.Committed, metadata, pending), record.Version, header.Metadata.ToArray());
+        {
+            var next = await ToPendingAsync(prepared).ConfigureAwait(false);
+            pending.Add(next);
+            kept = await AddKeptAsync(kept, next.SequenceId, PreparedState.Decode(prepared.Value.Value).State, next.State).ConfigureAwait(false);
+        }
+
+        return (new(null, committed, header.Committed, metadata, pending), record.Version, header.Metadata.ToArray(), kept);
     }
+
+    private async ValueTask<KeptVersions> AddKeptAsync(KeptVersions kept, long sequence, ReadOnlyMemory<byte> record, TState state) =>
+        Keeper is null ? kept : kept.With(sequence, await Keeper.FindAsync(record, state, Noted, CancellationToken.None).ConfigureAwait(false));
 
     private PreparedState ToPrepared(PendingTransactionState<TState> pending) => new(
         pending.SequenceId,
@@ -224,6 +256,8 @@ internal sealed class RaftTransactionalStateStorageFactory(
 
     public IBuildGate? Gate { get; init; }
 
+    public ValueKeeper? Keeper { get; init; }
+
     /// <summary>Creates the provider with a name.</summary>
     public static RaftTransactionalStateStorageFactory Create(IServiceProvider services, string name)
     {
@@ -237,6 +271,8 @@ internal sealed class RaftTransactionalStateStorageFactory(
             OldRows = services.GetService<IOldRowGuard>(),
             Contexts = services.GetService<IGrainContextAccessor>(),
             Gate = services.GetService<IBuildGate>(),
+            Keeper = ValueKeeper.Create(
+                services, ProviderValues.Of(services, DataNames.Transactions, name), DataNames.Of(DataNames.Transactions, name)),
         };
     }
 
@@ -265,6 +301,7 @@ internal sealed class RaftTransactionalStateStorageFactory(
         {
             Noted = (grainId, stateName),
             Gate = Gate,
+            Keeper = Keeper,
             RequireNew = OldRows is null ? null : () => OldRows.RequireNoRowAsync(grainId, stateName),
         };
 }

@@ -89,6 +89,8 @@ internal sealed partial class ContractComparison
         foreach (var stored in former.Members)
         {
             if (places.TryGetValue(stored.Place, out var member))
+                FollowDrop(stored, member, now, path);
+            if (member is not null)
                 CompareInPlace(stored, member, path.To(member.Name));
             else if (stored is { IsRetired: false, IsObsolete: false } && added.Exists(other => HaveOneName(other, stored)))
                 Break(path.To(stored.Name), $"has another [Id], and loses its stored value. Give it [Id({stored.Place.Id})] again.");
@@ -123,6 +125,7 @@ internal sealed partial class ContractComparison
 
     private void CompareByName(TypeContract former, TypeContract now, MemberPath path)
     {
+        RetireGetters(former, now);
         foreach (var member in former.Members.Where(member => !member.Type.IsComputed && FindByName(now.Members, member.Name) is null))
         {
             Retire(member, now);
@@ -146,12 +149,12 @@ internal sealed partial class ContractComparison
                 Break(inner, "is required, so a record without it cannot be read. Make it optional.");
             if (!member.Type.IsComputed && stored is null or { IsRetired: true } or { Type.IsComputed: true })
                 Gain(member, stored is { IsRetired: true } ? stored : null, now, path);
-            if (stored is not null)
-                Compare(stored.Type, member.Type, inner, isNamed: false);
+            if (stored is null)
+                continue;
+            FollowDrop(stored, member, now, path);
+            Compare(stored.Type, member.Type, inner, isNamed: false);
         }
     }
-
-    private void Retire(MemberContract member, TypeContract now) => _retired.Add(now, member, _formerSet, _former.Format);
 
     private void CompareValues(TypeContract former, bool wasByName, TypeContract now, bool isByName, MemberPath path)
     {

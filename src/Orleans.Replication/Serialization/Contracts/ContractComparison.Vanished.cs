@@ -32,7 +32,9 @@ internal sealed partial class ContractComparison
     private void Gain(MemberContract member, MemberContract? retired, TypeContract now, MemberPath path)
     {
         _gained.Add(new(member, now, path));
-        if (retired is not null)
+        if (retired is null)
+            NoteIfMayBeFilled(member, path);
+        else if (retired is { IsKept: false, IsFilled: false })
             _found.Returned.Add($"{path.To(member.Name)}");
     }
 
@@ -41,7 +43,7 @@ internal sealed partial class ContractComparison
     {
         var own = subclass.Members.Where(member => !member.Type.IsComputed && FindByName(parent.Members, member.Name) is null);
         foreach (var member in own)
-            Gain(member, retired: null, subclass, path);
+            _gained.Add(new(member, subclass, path));
     }
 
     private void JudgeVanished()
@@ -56,7 +58,7 @@ internal sealed partial class ContractComparison
                 Break(renamed.Path, $"looks like '{lost.Name}' with a new name, and would not get its stored value. If it is, give "
                     + $"it [JsonProperty(\"{lost.Name}\")].{(_formerSet.HasMarks ? $" {DropRemedy(lost)}" : "")}");
             }
-            else if (_formerSet.HasMarks && FindLoss(lost) is { } problem)
+            else if (_formerSet.HasMarks && (FindLoss(lost) ?? FindHindrance(lost)) is { } problem)
             {
                 Break(lost.Path, $"{problem} {DropRemedy(lost)}");
             }

@@ -12,6 +12,9 @@ internal sealed record ContractFindings(List<string> Breaks, List<string> Notes)
     /// <summary>The members that this build reads, although a build in between had removed them. Records may lack them.</summary>
     public List<string> Returned { get; } = [];
 
+    /// <summary>The members that this build has without <c>[Obsolete]</c>, although a build has removed them after that mark.</summary>
+    public List<string> Dropped { get; } = [];
+
     /// <summary>The members that the former build has stored, and that this one does not. Each may be safe to remove.</summary>
     public List<string> Removed { get; } = [];
 

@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Reflection;
 using System.Runtime.Serialization;
 using Orleans.Replication.Serialization.Classes;
+using Orleans.Replication.Serialization.Kept;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Serialization.Contracts;
@@ -137,6 +138,7 @@ internal abstract class ContractReader(string format, ContractSet set, KnownClas
         try
         {
             var contract = new TypeContract(format, KindOf(type), name) { DeclaredNames = type.IsEnum ? [] : MemberNames.DeclaredIn(type) };
+            contract.IsChangedByCopy = StoredClass.ChangesByCopy(type);
             contract.Aliases.AddRange(type.GetCustomAttributes<AliasAttribute>(inherit: false).Select(one => one.Alias));
             if (type.IsEnum)
                 AddValues(type, contract);
@@ -220,11 +222,11 @@ internal sealed class BinaryContractReader(ContractSet set, KnownClasses classes
         foreach (var member in stored.All)
         {
             var name = MemberNames.Plain(member.Member.Name) is { Length: > 0 } plain ? plain : member.Member.Name;
-            contract.Members.Add(new(name, TypeOf(member.Type), (member.Section, member.Id))
+            contract.Members.Add(new MemberContract(name, TypeOf(member.Type), (member.Section, member.Id))
             {
                 HasId = member.HasId,
                 IsObsolete = MemberNames.IsObsolete(member.Member),
-            });
+            }.WithMarksOf(member.Member));
         }
     }
 }

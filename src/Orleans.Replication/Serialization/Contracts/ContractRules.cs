@@ -60,6 +60,9 @@ internal sealed record ContractVerdict(DeclaredContract Own, NotedContract? Note
 
     /// <summary>For a build that has not served: the members that it removes. Otherwise null.</summary>
     public string? Removed { get; init; }
+
+    /// <summary>True for a build that has served, and has its break because it is older than the mark of a removed member.</summary>
+    public bool IsOutdated { get; init; }
 }
 
 /// <summary>The rules for the start of a silo, as pure functions (docs/build/changing-classes.md).</summary>
@@ -72,7 +75,7 @@ internal static class ContractRules
     private const int MaxBreakLength = 4000;
     private const int MaxMembers = 5;
 
-    /// <summary>A build that has served has no new break: a rollback and a restart must always work.</summary>
+    /// <summary>A build that has served has no new break, unless it <see cref="ContractVerdict.IsOutdated"/>.</summary>
     public static bool HasServed(NotedContract? noted, long hash) => noted?.Served.Contains(hash) == true;
 
     /// <summary>Also tells builds apart that differ only in their <see cref="TypeContract.IdMembers"/>, once some are noted.</summary>
@@ -85,11 +88,19 @@ internal static class ContractRules
         var isCurrent = noted?.Current == own.Hash;
         if (noted?.Unpack(contract) is not { } former || former.States.GetValueOrDefault(own.Address) is not { } formerState)
             return new(own, noted, Break: null, isCurrent ? null : contract);
-        if (isCurrent && former.HasIdMembers == contract.HasIdMembers && noted.Served.TakeLast(2).Contains(own.WholeHash))
+        var hasDropped = former.Types.Any(type => type.LiveMembers.Any(member => member.WasDropped));
+        if (isCurrent && !hasDropped && former.HasIdMembers == contract.HasIdMembers && noted.Served.TakeLast(2).Contains(own.WholeHash))
             return new(own, noted, Break: null, former.WithMarksOf(contract));
         var hasServed = HasServed(noted, own);
         var retired = new Retirements { IsRollback = hasServed };
         var found = ContractComparison.Compare(former, formerState, contract, own.State, retired);
+        if (hasServed && List(found.Dropped) is { } dropped && !permits.Contains(own.Permit))
+        {
+            var problem = $"It reads {dropped}, which a later build has marked [Obsolete] and another one has removed. The records "
+                + "that were saved since then lack that value. Return to a build that has the mark.";
+            return new(own, noted, new(own.Hash, own.Permit, problem), retired.AddTo(contract)) { IsOutdated = true };
+        }
+
         var isOpen = found.Breaks.Count > 0 && !hasServed && !permits.Contains(own.Permit);
         var text = found.Summary.Length > MaxBreakLength ? $"{found.Summary[..MaxBreakLength]}…" : found.Summary;
         return new(own, noted, isOpen ? new(own.Hash, own.Permit, text) : null, retired.AddTo(contract))
@@ -131,6 +142,7 @@ internal static class ContractRules
     {
         Noted = verdict.Noted is null ? null : verdict.Noted with { Breaks = [] },
         Break = null,
+        IsOutdated = false,
         Merged = verdict.Own.Build.Only(verdict.Own.State),
     };
 

@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.IO.Hashing;
+using System.Reflection;
 using System.Text;
 using Orleans.Replication.Groups.Catalog;
 
@@ -69,6 +70,27 @@ internal sealed record MemberContract(string Name, StoredType Type, (int Section
 
     /// <summary>True if it is marked <c>[Obsolete]</c>, so that the next build may drop it. No hash depends on that.</summary>
     public bool IsObsolete { get; init; }
+
+    /// <summary>True if it has a <see cref="FilledFromAttribute"/>. No hash depends on that, or on the properties below.</summary>
+    public bool IsFilled { get; init; }
+
+    /// <summary>True for a retired member that saves keep. Those that release 0.8.0 has retired are dropped, as it has promised.</summary>
+    public bool IsKept { get; init; }
+
+    /// <summary>True if a build has removed it while it was obsolete. That stays true if a build with the mark returns.</summary>
+    public bool WasDropped { get; init; }
+
+    /// <summary>True if it is declared as a nullable reference. The text does not have that.</summary>
+    public bool MayBeNull { get; init; }
+
+    /// <summary>Returns this member with what its declaration says.</summary>
+    public MemberContract WithMarksOf(MemberInfo? declared) => declared is null ? this : this with
+    {
+        IsFilled = declared.IsDefined(typeof(FilledFromAttribute), inherit: false),
+        MayBeNull = (declared is PropertyInfo property
+            ? new NullabilityInfoContext().Create(property)
+            : new NullabilityInfoContext().Create((FieldInfo)declared)) is { Type.IsValueType: false, ReadState: not NullabilityState.NotNull },
+    };
 }
 
 /// <summary>A value of an enum.</summary>
@@ -113,6 +135,12 @@ internal sealed record TypeContract(string Format, TypeKind Kind, StoredType Typ
 
     /// <summary>See <see cref="Contracts.SkippedInitializers"/>. Only a new member needs it. The text does not have these names.</summary>
     public Lazy<HashSet<string>>? SkippedInitializers { get; set; }
+
+    /// <summary>The names of the getters that only earlier builds had, and whose results JSON has stored.</summary>
+    public SortedSet<string> Computed { get; init; } = new(StringComparer.OrdinalIgnoreCase);
+
+    /// <summary>See <see cref="Kept.StoredClass.ChangesByCopy"/>. The text does not have that.</summary>
+    public bool IsChangedByCopy { get; set; }
 
     /// <summary>See <see cref="ContractMarks"/>.</summary>
     public SortedSet<string> Marks { get; init; } = new(StringComparer.Ordinal);
@@ -206,9 +234,11 @@ internal sealed class ContractSet
             marked.States[address] = state;
         foreach (var type in Types)
         {
-            var obsolete = (build.Find(type.Format, type.Type) ?? type).Members.FindAll(member => member.IsObsolete);
-            var members = type.Members.ConvertAll(
-                member => member with { IsObsolete = obsolete.Exists(one => one.Name == member.Name && one.Place == member.Place) });
+            var own = (build.Find(type.Format, type.Type) ?? type).Members;
+            var members = type.Members.ConvertAll(member =>
+                own.Find(one => one.Name == member.Name && one.Place == member.Place) is { IsRetired: false } same
+                    ? member with { IsObsolete = same.IsObsolete, IsFilled = same.IsFilled, WasDropped = member.WasDropped && same.IsObsolete }
+                    : member);
             hasChanged |= !members.SequenceEqual(type.Members);
             marked.TryAdd(type with { Members = members });
         }

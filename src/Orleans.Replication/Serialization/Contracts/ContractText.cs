@@ -128,9 +128,18 @@ internal static partial class ContractText
     [
         .. type.Members.Where(member => member is { IsObsolete: true, IsRetired: false }).Select(one => $"obsolete {Escape(one.Name)}"),
         .. type.IdMembers.Select(RemarkOf),
+        .. type.Members.Where(member => member.IsFilled).Select(one => $"filled {KeyOf(one, type)}"),
+        .. type.Members.Where(member => member.IsKept).Select(one => $"kept {KeyOf(one, type)}"),
+        .. type.Members.Where(member => member.WasDropped).Select(one => $"dropped {KeyOf(one, type)}"),
+        .. type.Computed.Select(name => $"{Retired} getter {Escape(name)}"),
         .. type.RetiredSubclasses.Select(subclass => $"{Retired} subclass {subclass}"),
         .. type.RetiredByName.Select(value => $"{Retired} named-{LineOf(value)}"),
     ];
+
+    /// <summary>A retired binary member can have the name of another one.</summary>
+    private static string KeyOf(MemberContract member, TypeContract owner) => owner.Format == StateContract.Binary
+        ? string.Create(Invariant, $"{member.Place.Section}.{member.Place.Id}")
+        : Escape(member.Name);
 
     /// <summary>Matches a remark. Before the first line of a type, it also matches the empty line.</summary>
     [GeneratedRegex(@"^\n?#\+ .*\n|^ +#\+ .*\n", RegexOptions.Multiline)]
@@ -247,6 +256,13 @@ internal static partial class ContractText
             case [IdMember, var name, var stored, .. var rest]:
                 type.IdMembers.Add(new(Plain(name), StoredType.Parse(stored)) { IsObsolete = rest is ["obsolete", ..] });
                 break;
+            case [("filled" or "kept" or "dropped") and var word, var key]:
+                if (type.Members.FindIndex(member => KeyOf(member, type) == key) is >= 0 and var index)
+                    type.Members[index] = With(type.Members[index], word);
+                break;
+            case [Retired, "getter", var name]:
+                type.Computed.Add(Plain(name));
+                break;
             case [Retired, "subclass", var subclass]:
                 type.RetiredSubclasses.Add(StoredType.Parse(subclass));
                 break;
@@ -258,6 +274,13 @@ internal static partial class ContractText
                 break;
         }
     }
+
+    private static MemberContract With(MemberContract member, string remark) => remark switch
+    {
+        "filled" => member with { IsFilled = true },
+        "kept" => member with { IsKept = true },
+        _ => member with { WasDropped = true },
+    };
 
     private static ValueContract ValueOf(ReadOnlySpan<string> words, bool isRetired) => words switch
     {

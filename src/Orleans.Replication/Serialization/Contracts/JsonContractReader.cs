@@ -58,11 +58,11 @@ internal sealed class JsonContractReader(string format, JsonSerializerSettings s
             var declared = IsRead(property, members)
                 ? TypeOf(property.PropertyType!, property.Converter ?? items, property.ItemConverter)
                 : StoredType.Computed;
-            contract.Members.Add(new(property.PropertyName!, declared)
+            contract.Members.Add(new MemberContract(property.PropertyName!, declared)
             {
                 IsRequired = required is Required.Always or Required.AllowNull,
                 IsObsolete = JsonMember.FindDeclared(property) is { } member && MemberNames.IsObsolete(member),
-            });
+            }.WithMarksOf(JsonMember.FindDeclared(property)));
         }
 
         if (_ownResolver is null && items is null && IdMembers.MayBeIn(type))

@@ -61,6 +61,16 @@ internal sealed class Retirements
             names.Add(name);
     }
 
+    public void AddGetter(TypeContract owner, string name) => CopyOf(owner).Computed.Add(name);
+
+    /// <summary>See <see cref="MemberContract.WasDropped"/>.</summary>
+    public void MarkDropped(TypeContract owner, MemberContract member)
+    {
+        var members = CopyOf(owner).Members;
+        if (members.IndexOf(member) is >= 0 and var at)
+            members[at] = member with { WasDropped = true };
+    }
+
     public void Mark(TypeContract owner, string mark) => CopyOf(owner).Marks.Add(mark);
 
     /// <summary>Returns the contracts of the later build with everything that is retired.</summary>
@@ -86,6 +96,7 @@ internal sealed class Retirements
             RetiredSubclasses = [.. owner.RetiredSubclasses],
             RetiredByName = [.. owner.RetiredByName],
             RetiredNames = [.. owner.RetiredNames],
+            Computed = new(owner.Computed, owner.Computed.Comparer),
             Marks = new(owner.Marks, StringComparer.Ordinal),
         };
     }

@@ -69,33 +69,35 @@ internal sealed class RecordedTypes(SerializerSessionPool sessions, MemberNotes?
     /// <param name="type">The declared type.</param>
     /// <param name="stored">The value and its suffix.</param>
     /// <param name="key">Starts with the <see cref="StateKey"/>. Without it, no notes are used.</param>
+    /// <returns>False if it has the shapes of another build.</returns>
     /// <exception cref="InvalidDataException">As this type, it would be another value.</exception>
     /// <exception cref="ReplicationConfigurationException">
     /// It may be another value, and <see cref="Strictness"/> refuses that.
     /// </exception>
-    public void Check(Type type, in ReadOnlySequence<byte> stored, ReadOnlySpan<byte> key = default)
+    public bool Check(Type type, in ReadOnlySequence<byte> stored, ReadOnlySpan<byte> key = default)
     {
         var (shape, own, declared, _) = Describe(type);
         if (stored.Length > own.Length && stored.Slice(stored.Length - own.Length).Whole().Span.SequenceEqual(own))
         {
             Use(key, declared, isWrite: false);
-            return;
+            return true;
         }
 
         // A long text is not copied for this: every other scalar is short.
         if (shape.Kind == WireKind.Text && stored.Length > 32)
-            return;
+            return true;
         var bytes = stored.Whole().Span;
         var (_, length, namesTypes) = Nesting.Measure(bytes);
         var suffix = bytes[length..].StartsWith(Marker) ? bytes[length..] : [];
         if (suffix.IsEmpty ? !namesTypes && !own.Contains((byte)WireKind.Fraction) : IsOwn(
             suffix, type, bytes[..length], namesTypes, key))
-            return;
+            return true;
         if (Compare(type, bytes, length, key, failedAt: 0) is not { } found)
-            return;
+            return false;
         if (!found.IsDoubt)
             throw new InvalidDataException(found.ToString());
         notes!.Report(key, found);
+        return false;
     }
 
     /// <summary>Finds the member for which Orleans has thrown, and says what to do. Does not throw.</summary>

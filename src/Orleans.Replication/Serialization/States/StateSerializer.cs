@@ -4,6 +4,7 @@ using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Internals;
 using Orleans.Replication.Serialization.Binary;
 using Orleans.Replication.Serialization.Classes;
+using Orleans.Replication.Serialization.Kept;
 using Orleans.Replication.Serialization.Shapes;
 using Orleans.Replication.Tables;
 using Orleans.Serialization;
@@ -16,7 +17,7 @@ namespace Orleans.Replication.Serialization.States;
 /// <summary>Serializes states to records, and deserializes them.</summary>
 internal sealed class StateSerializer<TState>(
     Serializer<TState> serializer, IActivatorProvider activators, SerializerSessionPool sessions, MemberNotes? notes = null,
-    LostMembers? lost = null)
+    LostMembers? lost = null, IKeptRules? rules = null)
 {
     private static readonly bool IsAlwaysReadable =
         Type.GetTypeCode(typeof(TState)) != TypeCode.Object || typeof(TState) == typeof(byte[]);
@@ -32,6 +33,9 @@ internal sealed class StateSerializer<TState>(
 
     /// <summary>See <see cref="LostMembers.IsSample"/>.</summary>
     private long _sampleDueAt;
+
+    public StateKeeper<TState> Keeper =>
+        field ?? Interlocked.CompareExchange(ref field, new(this, new(_members, sessions), rules), null) ?? field;
 
     /// <summary>Creates the initial value of a state that does not exist yet. Returns a new object each time, so that callers do not share it.</summary>
     public TState CreateInitial() => _create();
@@ -98,7 +102,8 @@ internal sealed class StateSerializer<TState>(
         {
             var state = BinaryDecoder.Decode(sessions, Codec, body);
             isRead = true;
-            _members.Check(typeof(TState), body, key);
+            if (!_members.Check(typeof(TState), body, key))
+                Keeper.Notice(body);
             return state!;
         }
         catch (Exception error) when (error is not OutOfMemoryException)

@@ -3,6 +3,7 @@ using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Options;
 using Newtonsoft.Json;
 using Orleans.Replication.Serialization.Contracts;
+using Orleans.Replication.Serialization.Kept;
 using Orleans.Replication.Serialization.TypeNames;
 using Orleans.Replication.Serialization.Values;
 using Orleans.Serialization.Configuration;
@@ -60,6 +61,7 @@ public sealed class Builds : IDisposable
             var name = StoredType.Parse(type.Type.Text.Replace(text, replacement, StringComparison.Ordinal));
             edited.Find(type.Format, name)?.DeclaredNames.UnionWith(type.DeclaredNames);
             edited.Find(type.Format, name)?.SkippedInitializers = type.SkippedInitializers;
+            edited.Find(type.Format, name)?.IsChangedByCopy = type.IsChangedByCopy;
         }
 
         return edited;
@@ -80,6 +82,19 @@ public sealed class Builds : IDisposable
         }
 
         return found!;
+    }
+
+    /// <summary>Returns what a cluster knows of the members after these builds have served, in this order.</summary>
+    internal static MemberHistory HistoryAfter(params ContractSet[] builds)
+    {
+        NotedContract? noted = null;
+        foreach (var build in builds)
+        {
+            var verdict = ContractRules.Judge(new(build, build.States[Address], Address.Provider), noted, permits: []);
+            noted = ContractRules.Next(verdict, permits: [], int.MaxValue);
+        }
+
+        return ContractHistory.Of(noted!.Unpack(), Address);
     }
 
     /// <summary>A silo neither parses nor compares the classes that have not changed. That must give the same result.</summary>

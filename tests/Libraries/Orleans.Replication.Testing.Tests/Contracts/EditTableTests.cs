@@ -34,11 +34,12 @@ public sealed partial class EditTableTests(RunningBuilds builds) : IClassFixture
         var onState = Operate(isSent: false);
         var sent = Operate(isSent: true);
         var breaks = Builds.Compare([.. classes.Select(type => builds.Contracts.Describe(format, type))]).Breaks;
+        var rollback = breaks.Count > 0 ? "-" : await RollBackAsync(format, classes);
 
-        var found = $"Found: {name} | {format} | {read} | {onState} | {sent} | {string.Join(" & ", breaks.DefaultIfEmpty(Safe))}";
+        var found = $"Found: {name} | {format} | {read} | {rollback} | {onState} | {sent} | {string.Join(" & ", breaks.DefaultIfEmpty(Safe))}";
         Assert.True(Table.TryGetValue((name, format), out var row), found);
-        Assert.True(row[0] == read && row[1] == onState && row[2] == sent, found);
-        var verdicts = row[3] == Safe ? [] : row[3].Split(" & ");
+        Assert.True(row[0] == read && row[1] == rollback && row[2] == onState && row[3] == sent, found);
+        var verdicts = row[4] == Safe ? [] : row[4].Split(" & ");
         Assert.True(verdicts.Length == breaks.Count, found);
         Assert.All(verdicts.Zip(breaks), pair => Assert.Contains(pair.First, pair.Second, StringComparison.Ordinal));
 
@@ -96,6 +97,25 @@ public sealed partial class EditTableTests(RunningBuilds builds) : IClassFixture
 
     [GeneratedRegex("(?<=The member )'[^']+'")]
     private static partial Regex NamedMember();
+
+    /// <summary>Returns what is left of a value of the last build, after the build before it has returned and saved it.</summary>
+    private async Task<string> RollBackAsync(string format, Type[] classes)
+    {
+        var value = SampleValues.Create(classes[^1]);
+        var history = Builds.HistoryAfter([.. classes.Append(classes[^2]).Select(type => builds.Contracts.Describe(format, type))]);
+        try
+        {
+            // A member that the serializer never stores is no loss of the rollback.
+            var stored = await builds.ReadAsync(format, value, classes[^1]);
+            var read = await builds.RollBackAsync(format, value, classes[^2], history);
+            var lost = SampleValues.LeavesOf(stored).Except(SampleValues.LeavesOf(read)).Select(leaf => $"loses {leaf.Member}");
+            return string.Join(", ", lost.Distinct().DefaultIfEmpty("kept"));
+        }
+        catch (Exception error) when (error is not OutOfMemoryException)
+        {
+            return "refuses";
+        }
+    }
 
     /// <summary>Returns what the last build does to a record of the first one; nothing if it keeps all values silently.</summary>
     private async Task<List<string>> ReadAsync(string format, Type[] classes)

@@ -144,7 +144,7 @@ internal static class Edits
         internal sealed class After
         {
             [Id(0), JsonProperty(nameof(Before.Gold))] public int OldGold { get; set; }
-            [Id(1), JsonProperty("Gold2")] public decimal? Gold { get; set; }
+            [Id(1), JsonProperty("Gold2"), FilledFrom(nameof(OldGold))] public decimal? Gold { get; set; }
         }
     }
 
@@ -1148,6 +1148,36 @@ internal static class Edits
         {
             [Id(0)] public AfterPurse? Purse { get; set; }
         }
+    }
+
+    internal static class RemovedInCopiedItems
+    {
+        [GenerateSerializer]
+        internal sealed record BeforeItem(int Gold, int Level);
+
+        [GenerateSerializer]
+        internal sealed record Before(List<BeforeItem> Items);
+
+        [GenerateSerializer]
+        internal sealed record AfterItem(int Gold);
+
+        [GenerateSerializer]
+        internal sealed record After(List<AfterItem> Items);
+    }
+
+    internal static class AddedInCopiedItems
+    {
+        [GenerateSerializer]
+        internal sealed record BeforeItem(int Gold);
+
+        [GenerateSerializer]
+        internal sealed record Before(List<BeforeItem> Items);
+
+        [GenerateSerializer]
+        internal sealed record AfterItem(int Gold, int Level);
+
+        [GenerateSerializer]
+        internal sealed record After(List<AfterItem> Items);
     }
 
     internal static class RenamedParameter

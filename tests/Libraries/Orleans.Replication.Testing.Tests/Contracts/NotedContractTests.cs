@@ -36,6 +36,53 @@ public sealed class NotedContractTests(Builds builds) : IClassFixture<Builds>
         AssertVerdict("first release a build that marks", dropping);
     }
 
+    [Theory]
+    [InlineData(Builds.Json)]
+    [InlineData(Builds.Binary)]
+    public void After_a_marked_member_was_removed_only_a_build_with_the_mark_returns(string format)
+    {
+        const string Outdated = "It reads 'Wallet.Colour', which a later build has marked [Obsolete]";
+        var plain = builds.Describe(format, typeof(Before.Wallet));
+        var marked = builds.Describe(format, typeof(Later.Wallet));
+        var dropping = builds.Describe(format, typeof(After.Wallet));
+
+        Serve(plain, marked, dropping);
+        AssertVerdict(Outdated, plain);
+        AssertVerdict(Safe, marked);
+        Serve(marked, marked);
+        AssertVerdict(Outdated, plain);
+        AssertVerdict(Safe, dropping);
+
+        var own = new DeclaredContract(plain, plain.States.Values.Single(), "storage/Default");
+        _noted = ContractRules.Next(ContractRules.Judge(own, _noted, [own.Permit]), [own.Permit], int.MaxValue);
+        AssertVerdict(Safe, plain);
+    }
+
+    [Theory]
+    [InlineData(Builds.Json)]
+    [InlineData(Builds.Binary)]
+    public void A_plain_removal_can_be_taken_back_unless_release_0_8_has_noted_it(string format)
+    {
+        var whole = builds.Describe(format, typeof(Edits.RemovedMember.Before));
+        var removing = builds.Describe(format, typeof(Edits.RemovedMember.After));
+
+        Serve(whole, removing);
+        Assert.Equal((null, null), (Judge(whole).Break, Judge(whole).Returned));
+        _noted = _noted! with { Packed = NotedContract.Pack(ContractText.Parse(ContractText.WithoutRemarks(ContractText.Write(_noted.Unpack()!)))) };
+        Assert.Equal((null, "'After.Gold'"), (Judge(whole).Break, Judge(whole).Returned));
+    }
+
+    [Fact]
+    public void An_added_member_that_may_be_null_gets_a_note_unless_it_says_that_it_is_filled()
+    {
+        var before = builds.Describe(Builds.Json, typeof(Edits.FilledFromOldMember.Before));
+        var after = builds.Describe(Builds.Json, typeof(Edits.FilledFromOldMember.After));
+
+        Assert.Empty(Builds.Compare(before, after).Notes);
+        var note = Assert.Single(Builds.Compare(before, Builds.Edit(after, "  #+ filled Gold2\n", "")).Notes);
+        Assert.Contains("give it [FilledFrom]", note, StringComparison.Ordinal);
+    }
+
     [Fact]
     public void A_rollback_retires_a_subclass_and_the_next_build_is_compared_with_it()
     {

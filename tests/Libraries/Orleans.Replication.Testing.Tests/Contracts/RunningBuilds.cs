@@ -5,12 +5,14 @@ using Microsoft.Extensions.Logging;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Serialization.Builds;
 using Orleans.Replication.Serialization.Classes;
+using Orleans.Replication.Serialization.Kept;
 using Orleans.Replication.Serialization.Shapes;
 using Orleans.Replication.Serialization.TypeNames;
 using Orleans.Replication.Serialization.Values;
 using Orleans.Runtime;
 using Orleans.Serialization;
 using Orleans.Serialization.Configuration;
+using Orleans.Serialization.Session;
 using Orleans.Storage;
 
 namespace Orleans.Replication.Testing.Tests.Contracts;
@@ -31,6 +33,9 @@ public sealed class RunningBuilds : IDisposable, INoteStore, ILogger
     public Builds Contracts { get; } = new();
 
     public List<string> Warnings { get; } = [];
+
+    /// <summary>The text of the last record that <see cref="RollBackAsync{TStored, TFormer}"/> has saved.</summary>
+    public string LastRecord { get; private set; } = "";
 
     bool INoteStore.IsRemote => false;
 
@@ -70,6 +75,47 @@ public sealed class RunningBuilds : IDisposable, INoteStore, ILogger
         OperationTypes TypesOf(Type build) => isSent ? new(typeof(int), Result: build) : new(build, Result: typeof(int));
     }
 
+    /// <inheritdoc cref="RollBackAsync{TStored, TFormer}"/>
+    internal Task<object> RollBackAsync(string format, object value, Type former, MemberHistory history) => (Task<object>)typeof(RunningBuilds)
+        .GetMethod(nameof(RollBackAsAsync), BindingFlags.Instance | BindingFlags.NonPublic)!
+        .MakeGenericMethod(value.GetType(), former).Invoke(this, [format, value, history])!;
+
+    /// <summary>
+    /// Stores a value. A former build reads it, saves it after each edit, and then reads and saves it once more. Returns what the
+    /// first build reads then.
+    /// </summary>
+    internal async Task<TStored> RollBackAsync<TStored, TFormer>(
+        string format, TStored value, MemberHistory history, bool acceptsLoss, params Action<TFormer>[] edits)
+    {
+        var state = (GrainId.Create(typeof(TStored).DeclaringType!.Name, "1"), "state");
+        var own = ValuesOf(format, typeof(TStored));
+        var former = ValuesOf(format, typeof(TFormer));
+        var keeper = KeeperOf(format, typeof(TFormer), new FixedRules(history, acceptsLoss));
+        var record = Rename<TStored, TFormer>(format, await own.WriteAsync(value, "The state", header: default, state, default));
+        foreach (var activation in (Action<TFormer>[][])[edits, [_ => { }]])
+        {
+            var read = (await former.ReadAsync<TFormer>(record, state))!;
+            var kept = await keeper.FindAsync(record, read, state, default);
+            foreach (var edit in activation)
+            {
+                edit(read);
+                record = await former.WriteAsync(read, "The state", header: default, state, default);
+                if (kept is not null)
+                    (record, kept) = await keeper.AddToAsync(record, start: 0, read, kept);
+            }
+        }
+
+        LastRecord = Encoding.UTF8.GetString(record.Span);
+        return (await own.ReadAsync<TStored>(Rename<TFormer, TStored>(format, record), state))!;
+    }
+
+    /// <summary>Reads a record of the same build. It fails if the rules are needed.</summary>
+    internal async Task<KeptMembers?> FindKeptAsync<T>(string format, T value)
+    {
+        var record = await ValuesOf(format, typeof(T)).WriteAsync(value, "The state", header: default, state: default, default);
+        return await KeeperOf(format, typeof(T), rules: null!).FindAsync(record, value, state: default, default);
+    }
+
     Task<IReadOnlyList<string>> INoteStore.ReadAsync(string grainType, string stateName) =>
         Task.FromResult<IReadOnlyList<string>>([.. _notes.Where(one => one.GrainType == grainType).Select(one => one.Note)]);
 
@@ -82,6 +128,21 @@ public sealed class RunningBuilds : IDisposable, INoteStore, ILogger
     void ILogger.Log<TState>(
         LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter) =>
         Warnings.Add(formatter(state, exception));
+
+    private static ReadOnlyMemory<byte> Rename<TFrom, TTo>(string format, ReadOnlyMemory<byte> record) => format == Builds.Binary
+        ? record
+        : Encoding.UTF8.GetBytes(Encoding.UTF8.GetString(record.Span).Replace(typeof(TFrom).Name, typeof(TTo).Name, StringComparison.Ordinal));
+
+    private async Task<object> RollBackAsAsync<TStored, TFormer>(string format, TStored value, MemberHistory history) =>
+        (await RollBackAsync<TStored, TFormer>(format, value, history, acceptsLoss: false, _ => { }))!;
+
+    private ValueKeeper KeeperOf(string format, Type build, IKeptRules rules)
+    {
+        var values = ValuesOf(format, build);
+        var sessions = _binary[build.Name].GetRequiredService<SerializerSessionPool>();
+        RecordFormat records = format == Builds.Json ? new JsonRecords(values.JsonSettings!) : new BinaryRecords(new(sessions), sessions);
+        return new(values, records, rules, "storage/Default");
+    }
 
     private async Task<object?> ReadAsAsync<TWritten, TRead>(string format, TWritten value)
     {
@@ -128,7 +189,7 @@ public sealed class RunningBuilds : IDisposable, INoteStore, ILogger
             new OrleansGrainStorageSerializer(services.GetRequiredService<Serializer>()), new RenamedTypes(services), usesStreams: true))
         .PostConfigure<TypeManifestOptions>(manifest =>
         {
-            foreach (var type in typeof(Edits).GetNestedTypes(BindingFlags.NonPublic)
+            foreach (var type in typeof(Edits).GetNestedTypes(BindingFlags.NonPublic).Append(typeof(KeptClasses))
                 .SelectMany(edit => edit.GetNestedTypes(BindingFlags.NonPublic)))
             {
                 var name = type.GetCustomAttribute<AliasAttribute>()?.Alias ?? $"{type.DeclaringType!.Name}-{type.Name}";
@@ -139,4 +200,11 @@ public sealed class RunningBuilds : IDisposable, INoteStore, ILogger
             }
         })
         .BuildServiceProvider();
+
+    private sealed class FixedRules(MemberHistory history, bool acceptsLoss) : IKeptRules
+    {
+        public KeptRules Find(KeptState state) => new(state, history, acceptsLoss);
+
+        public ValueTask<KeptRules> FindAsync(KeptState state, CancellationToken cancellationToken) => new(Find(state));
+    }
 }

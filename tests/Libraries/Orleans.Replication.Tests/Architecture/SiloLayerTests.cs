@@ -13,7 +13,7 @@ public sealed class SiloLayerTests
         "Network/Rpc", "Network/Transport",
         "Groups/Tables", "Groups/States", "Groups/Catalog", "Groups/ReadLeases",
         "Groups", "Groups/Collections", "Groups/Messages", "Groups/Access",
-        "Serialization/Classes", "Serialization/Binary", "Serialization/Shapes", "Serialization/States",
+        "Serialization/Classes", "Serialization/Binary", "Serialization/Shapes", "Serialization/Kept", "Serialization/States",
         "Serialization/Json", "Serialization/TypeNames", "Serialization/Values", "Serialization/Contracts",
         "Serialization/Builds",
         "Cluster/Messages", "Cluster/Identity", "Cluster/Sites", "Cluster/Discovery", "Cluster/Shards", "Cluster/Joining",

@@ -41,8 +41,11 @@ internal abstract class CollectionKind(string kind, params Type[] facets)
 }
 
 /// <summary>The name of a part is its key after the kind, in hexadecimal. The garbage of a clear is left out.</summary>
-internal sealed class DictionaryKind() : CollectionKind("dictionaries", typeof(IReplicatedDictionary<,>))
+internal sealed class DictionaryKind() : CollectionKind(Provider, typeof(IReplicatedDictionary<,>))
 {
+    /// <summary>The provider in the contract of a dictionary.</summary>
+    public const string Provider = "dictionaries";
+
     private static readonly JsonSerializerOptions KeyJson = new()
     {
         Encoder = LineWriter.Writing.Encoder,

@@ -1,5 +1,6 @@
 using Orleans.Replication.Groups.Collections;
 using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Model;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Providers.States.Collections;
@@ -7,6 +8,9 @@ namespace Orleans.Replication.Providers.States.Collections;
 /// <summary>Adds the parts of a transaction that use collections to its encoder.</summary>
 internal sealed class CollectionSteps(TransactionEncoder encoder, string group, IServiceProvider services) : ICollectionVisitor
 {
+    /// <summary>The items that the steps so far remove; without a key, all. If one is set again, it is a new item.</summary>
+    private readonly List<(byte[] Header, byte[]? Key)> _removed = [];
+
     public void Require<TKey, TValue>(DictionaryReference<TKey, TValue> dictionary, TKey key, long? version) =>
         encoder.AddCondition(dictionary.Grain, dictionary.StateName,
             [.. CollectionSource.HeaderOf(dictionary, group), .. KeyCodec.Encode(key)], version);
@@ -14,20 +18,38 @@ internal sealed class CollectionSteps(TransactionEncoder encoder, string group, 
     public void RequireFirst<T>(LogReference<T> queue, long offset) =>
         encoder.AddCondition(queue.Grain, queue.StateName, CollectionSource.HeaderOf(queue, group), offset);
 
-    public void Set<TKey, TValue>(DictionaryReference<TKey, TValue> dictionary, TKey key, TValue value, TimeSpan? timeToLive) =>
-        Add(dictionary, header =>
+    public void Set<TKey, TValue>(DictionaryReference<TKey, TValue> dictionary, TKey key, TValue value, TimeSpan? timeToLive)
+    {
+        var header = CollectionSource.HeaderOf(dictionary, group);
+        CheckReference(dictionary);
+        encoder.OverwriteGuard?.CheckItem(dictionary.Grain, dictionary.StateName, header, key, TransactionEncoder.Intended);
+        var values = new ItemSerializer<TValue>(services, header);
+        EncodedItem[] items = [new(KeyCodec.Encode(key), values.Serialize(value))];
+        Add(dictionary.Grain, dictionary.StateName, header, _ => DictionaryChanges.Set<TKey>(items, null, timeToLive));
+        if (values.Keeper is null || _removed.Exists(IsItem))
+            return;
+        encoder.KeepInLastStep(async (client, stop) =>
         {
-            CheckReference(dictionary);
-            encoder.OverwriteGuard?.CheckItem(dictionary.Grain, dictionary.StateName, header, key, TransactionEncoder.Intended);
-            return DictionaryChanges.Set(
-                [KeyValuePair.Create(key, value)], new ItemSerializer<TValue>(services, header), null, timeToLive);
+            var collection = new CollectionClient(client, header, holder: null, SiloTime.Of(services));
+            await DictionaryChanges.KeepAsync<TKey, TValue>(collection, items, values, stop).ConfigureAwait(false);
+            return DictionaryChanges.Set<TKey>(items, null, timeToLive).ToArray();
         });
 
-    public void Remove<TKey, TValue>(DictionaryReference<TKey, TValue> dictionary, TKey key) =>
-        Add(dictionary, _ => DictionaryChanges.Remove(key, expectedVersion: null));
+        bool IsItem((byte[] Header, byte[]? Key) removed) =>
+            removed.Header.AsSpan().SequenceEqual(header) && removed.Key?.AsSpan().SequenceEqual(items[0].Key) != false;
+    }
 
-    public void Clear<TKey, TValue>(DictionaryReference<TKey, TValue> dictionary) =>
-        Add(dictionary, _ => CollectionClient.Begin(CollectionRequest.Clear));
+    public void Remove<TKey, TValue>(DictionaryReference<TKey, TValue> dictionary, TKey key) => Add(dictionary, header =>
+    {
+        _removed.Add((header, KeyCodec.Encode(key)));
+        return DictionaryChanges.Remove(key, expectedVersion: null);
+    });
+
+    public void Clear<TKey, TValue>(DictionaryReference<TKey, TValue> dictionary) => Add(dictionary, header =>
+    {
+        _removed.Add((header, null));
+        return CollectionClient.Begin(CollectionRequest.Clear);
+    });
 
     public void Apply<TKey, TValue, TResult>(DictionaryReference<TKey, TValue> dictionary, IDictionaryOperation<TKey, TValue, TResult> operation)
     {

@@ -6,6 +6,8 @@ using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Serialization.Binary;
 using Orleans.Replication.Serialization.Builds;
+using Orleans.Replication.Serialization.Kept;
+using Orleans.Replication.Serialization.States;
 using Orleans.Serialization;
 
 namespace Orleans.Replication.Providers.States.Collections;
@@ -61,7 +63,7 @@ internal sealed class DictionaryOperations(OperationRunner runner)
             object operation, StoredDictionary dictionary, byte[] header, IServiceProvider services,
                 LossCheck? losses, in OperationContext context)
         {
-            var items = new Items<TKey, TValue>(dictionary.WithKeys(KeyCodec.Of<TKey>().Name), new(services, header), losses);
+            var items = new Items<TKey, TValue>(dictionary.WithKeys(KeyCodec.Of<TKey>().Name), new(services, header), header, losses);
             TResult result;
             try
             {
@@ -85,11 +87,14 @@ internal sealed class DictionaryOperations(OperationRunner runner)
         }
     }
 
-    private sealed class Items<TKey, TValue>(StoredDictionary dictionary, ItemSerializer<TValue> values, LossCheck? losses)
+    private sealed class Items<TKey, TValue>(StoredDictionary dictionary, ItemSerializer<TValue> values, byte[] header, LossCheck? losses)
         : IDictionaryItems<TKey, TValue>
     {
         private ExceptionDispatchInfo? _failure;
         private bool _isEnded;
+
+        /// <summary>The items with unknown members that the operation has read.</summary>
+        private List<(byte[] Key, TValue Value, KeptMembers Kept)>? _read;
 
         public bool HasSet { get; private set; }
 
@@ -105,18 +110,20 @@ internal sealed class DictionaryOperations(OperationRunner runner)
         }
 
         public DictionaryItem<TKey, TValue>? Find(TKey key) =>
-            FindStored(key) is { } item ? Noted(values.Deserialize<TKey>(item), item) : null;
+            FindStored(key) is { } item ? Read(item) : null;
 
         public IReadOnlyList<DictionaryItem<TKey, TValue>> GetRange(ItemRange<TKey> range, int maxItems)
         {
             ArgumentOutOfRangeException.ThrowIfLessThan(maxItems, 1);
             return Use(stored => stored.Scan(range.First ?? [], range.End ?? []).Where(item => !stored.IsExpired(item)).Take(maxItems).ToList())
-                .ConvertAll(item => Noted(values.Deserialize<TKey>(item), item));
+                .ConvertAll(Read);
         }
 
         public void Set(TKey key, TValue value, TimeSpan? timeToLive)
         {
             var (encoded, bytes, ticks) = (KeyCodec.Encode(key), values.Serialize(value), DictionaryChanges.TicksOf(timeToLive));
+            if (values.Keeper is { } keeper)
+                bytes = keeper.AddTo(bytes, value, FindKept(encoded, value, keeper)).ToArray();
             Use(stored =>
             {
                 stored.Set(encoded, bytes, ticks);
@@ -137,10 +144,30 @@ internal sealed class DictionaryOperations(OperationRunner runner)
             _failure?.Throw();
         }
 
-        private T Noted<T>(T value, in StoredItem item)
+        private DictionaryItem<TKey, TValue> Read(StoredItem stored)
+        {
+            var item = values.Deserialize<TKey>(stored);
+            Noted(item.Value, stored);
+            return item;
+        }
+
+        private TValue Noted(TValue value, in StoredItem item)
         {
             losses?.Read(new(item.Value));
+            if (values.Keeper?.Find(new(item.Value), value, header, DictionaryKind.Provider) is { } kept)
+                (_read ??= []).Add((item.Key, value, kept));
             return value;
+        }
+
+        /// <summary>Unknown members follow their object, also to another key. Otherwise they stay with the key while it exists.</summary>
+        private KeptMembers? FindKept(byte[] key, TValue value, StateKeeper<TValue> keeper)
+        {
+            if (_read?.FindLast(read => ReferenceEquals(read.Value, value)).Kept is { } ofObject)
+                return ofObject;
+            if (Use(stored => stored.Find(key)) is not { } item || !keeper.MayHaveUnknown(new(item.Value)))
+                return null;
+            return _read?.FindLast(read => read.Key.AsSpan().SequenceEqual(key)).Kept
+                ?? (keeper.TryRead(item.Value, header, out var before) ? keeper.Find(new(item.Value), before, header, DictionaryKind.Provider) : null);
         }
 
         private StoredItem? FindStored(TKey key)

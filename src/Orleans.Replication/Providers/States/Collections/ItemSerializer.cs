@@ -25,6 +25,9 @@ internal sealed class ItemSerializer<T>(IServiceProvider services, byte[] header
     /// <summary>Writes a number with its type. Without that, Orleans would read its bits as any other kind of number.</summary>
     private StateSerializer<object?> Typed => field ??= services.GetRequiredService<StateSerializer<object?>>();
 
+    /// <summary>Null until this process has read an item with members that its build lacks.</summary>
+    public StateKeeper<T>? Keeper => Number is null && States is { Keeper: { IsNeeded: true } keeper } ? keeper : null;
+
     /// <exception cref="ArgumentException">The value is nested too deeply, or cannot be read again.</exception>
     /// <exception cref="ReplicationConfigurationException">Orleans cannot serialize the value.</exception>
     public byte[] Serialize(T value)

@@ -110,8 +110,10 @@ internal sealed class ReplicatedDictionary<TKey, TValue>(
     {
         if (expectedVersion is null)
             guard?.CheckItem(reference.Grain, reference.StateName, client.Header, key);
-        return await client.ProposeForNumberAsync(
-            DictionaryChanges.Set([KeyValuePair.Create(key, value)], _values, expectedVersion, timeToLive), cancellationToken)
+        EncodedItem[] items = [new(KeyCodec.Encode(key), _values.Serialize(value))];
+        if (expectedVersion != 0)
+            await DictionaryChanges.KeepAsync<TKey, TValue>(client, items, _values, cancellationToken).ConfigureAwait(false);
+        return await client.ProposeForNumberAsync(DictionaryChanges.Set<TKey>(items, expectedVersion, timeToLive), cancellationToken)
             .ConfigureAwait(false);
     }
 
@@ -120,8 +122,9 @@ internal sealed class ReplicatedDictionary<TKey, TValue>(
         ArgumentNullException.ThrowIfNull(items);
         List<KeyValuePair<TKey, TValue>> all = [.. items];
         all.ForEach(item => guard?.CheckItem(reference.Grain, reference.StateName, client.Header, item.Key));
-        await client.ProposeAsync(DictionaryChanges.Set(all, _values, null, timeToLive), cancellationToken)
-            .ConfigureAwait(false);
+        EncodedItem[] encoded = [.. all.Select(item => new EncodedItem(KeyCodec.Encode(item.Key), _values.Serialize(item.Value)))];
+        await DictionaryChanges.KeepAsync<TKey, TValue>(client, encoded, _values, cancellationToken).ConfigureAwait(false);
+        await client.ProposeAsync(DictionaryChanges.Set<TKey>(encoded, null, timeToLive), cancellationToken).ConfigureAwait(false);
     }
 
     public async ValueTask AddAsync(TKey key, TValue value, TimeSpan? timeToLive, CancellationToken cancellationToken)
@@ -220,16 +223,38 @@ internal sealed class ReplicatedDictionary<TKey, TValue>(
     private DictionaryItem<TKey, TValue>[] Decode(StoredItem[] items) => Array.ConvertAll(items, item => _values.Deserialize<TKey>(item));
 }
 
+/// <summary>The key and the record of an item to store.</summary>
+internal readonly record struct EncodedItem(byte[] Key, ReadOnlyMemory<byte> Value);
+
 /// <summary>Encodes the changes of a dictionary, for a command or for a step of a transaction.</summary>
 internal static class DictionaryChanges
 {
-    public static FieldWriter Set<TKey, TValue>(
-        IReadOnlyList<KeyValuePair<TKey, TValue>> items, ItemSerializer<TValue> values, long? expectedVersion, TimeSpan? timeToLive)
+    /// <summary>Adds the members of the stored items that this build lacks. Usually there are none, and it does not wait.</summary>
+    public static async ValueTask KeepAsync<TKey, TValue>(
+        CollectionClient client, EncodedItem[] items, ItemSerializer<TValue> values, CancellationToken cancellationToken)
+    {
+        if (values.Keeper is not { } keeper)
+            return;
+
+        // One answer for all items could be too large.
+        for (var i = 0; i < items.Length; i++)
+        {
+            var query = CollectionClient.Begin(CollectionRequest.Get).Text(KeyCodec.Of<TKey>().Name).Byte(1).Count(1).Bytes(items[i].Key);
+            var answer = await client.QueryAsync(query.ToArray(), ReadConsistency.Linearizable, cancellationToken).ConfigureAwait(false);
+            var reader = FieldReader.Body(answer.Body);
+            var stored = reader.Count() == 0 ? default : StoredItem.Read(ref reader).Value;
+            var record = await keeper.AddToAsync(items[i].Value, stored, client.Header, DictionaryKind.Provider, cancellationToken)
+                .ConfigureAwait(false);
+            items[i] = items[i] with { Value = record };
+        }
+    }
+
+    public static FieldWriter Set<TKey>(EncodedItem[] items, long? expectedVersion, TimeSpan? timeToLive)
     {
         var change = CollectionClient.Begin(CollectionRequest.Set)
-            .Text(KeyCodec.Of<TKey>().Name).Int64(TicksOf(timeToLive)).Int64(NumberOf(expectedVersion)).Count(items.Count);
+            .Text(KeyCodec.Of<TKey>().Name).Int64(TicksOf(timeToLive)).Int64(NumberOf(expectedVersion)).Count(items.Length);
         foreach (var (key, value) in items)
-            change.Bytes(KeyCodec.Encode(key)).Bytes(values.Serialize(value));
+            change.Bytes(key).Bytes(value.Span);
         return change;
     }
 

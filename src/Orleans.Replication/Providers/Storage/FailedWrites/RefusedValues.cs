@@ -19,7 +19,7 @@ internal sealed class RefusedValues(StateRecords records, IEnumerable<StateIndex
     {
         try
         {
-            var present = await records.EncodeAsync(state.Name, state.Grain, value.State, CancellationToken.None).ConfigureAwait(true);
+            var (present, _) = await records.EncodeAsync(state.Name, state.Grain, value, CancellationToken.None).ConfigureAwait(true);
             var bytes = GrainStorageTable.Key(records.Name, state.Grain, state.Name).Length + present.Length;
             if (present.Span.SequenceEqual(refused.Span) || bytes > options.Value.MaxCommandBytes)
                 return true;

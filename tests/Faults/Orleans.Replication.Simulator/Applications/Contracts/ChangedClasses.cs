@@ -109,7 +109,7 @@ internal static class ChangedClasses
     }
 
     [Scenario]
-    public static async Task A_build_that_returns_warns_once_of_a_member_that_was_removed_meanwhile(Simulation sim)
+    public static async Task A_build_that_returns_gets_no_warning_for_a_member_that_saves_have_kept(Simulation sim)
     {
         var it = await DeviceCluster.StartAsync(sim);
         await it.Deployment.RollOutAsync(it.With(typeof(WithLevel)));
@@ -118,7 +118,7 @@ internal static class ChangedClasses
 
         await it.Deployment.RollOutAsync(it.With(typeof(WithLevel)));
         await sim.Delay(Seconds(2));
-        it.RequireWarnings(1, "a later build has removed 'state.Extra'");
+        it.RequireWarnings(0, "a later build has removed");
     }
 
     [Scenario]

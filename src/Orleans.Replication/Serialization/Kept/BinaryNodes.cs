@@ -1,0 +1,206 @@
+using System.Buffers;
+using System.Buffers.Binary;
+using System.Numerics;
+using System.Runtime.CompilerServices;
+using System.Text;
+using Orleans.Replication.Serialization.Binary;
+using Orleans.Serialization.Buffers;
+using Orleans.Serialization.Session;
+using Orleans.Serialization.WireProtocol;
+
+namespace Orleans.Replication.Serialization.Kept;
+
+/// <summary>
+/// Converts between Orleans' binary format and nodes. That format refers to an earlier field by its number, and to an earlier
+/// name of a type too. An added field changes these numbers, so the whole value is written again.
+/// </summary>
+/// <remarks>
+/// The <see cref="RecordField.Header"/> is null for the declared type. Otherwise it is the <see cref="SchemaType"/> and the bytes
+/// of the type's id or name, one in each character.
+/// </remarks>
+internal static class BinaryNodes
+{
+    private const byte EndOfObject = 0xE0;
+    private const byte EndOfSection = 0xE8;
+
+    /// <summary>The encoded 0, which as a reference means null.</summary>
+    private static readonly byte[] Zero = [1];
+
+    /// <summary>Reads the value at the start of some bytes.</summary>
+    /// <returns>Also the bytes of the value, and the header and the type of each name in their order.</returns>
+    /// <exception cref="InvalidDataException">A codec has not numbered its fields as Orleans does.</exception>
+    public static (RecordNode Root, int Length, List<(string Header, Type? Type)> Names) Parse(
+        ReadOnlyMemory<byte> bytes, SerializerSessionPool sessions)
+    {
+        using var session = sessions.GetSession();
+        var reader = Reader.Create(bytes.Span, session);
+        var parser = new Parser(bytes);
+        var (field, header) = parser.ReadHeader(ref reader);
+        parser.RootHeader = header;
+        return (parser.Read(ref reader, field), (int)reader.Position, parser.Names);
+    }
+
+    /// <param name="resolve">See <see cref="RecordFormat.Write"/>.</param>
+    /// <returns>The header of each name that was written, in their order.</returns>
+    public static List<string> Write(RecordNode root, Func<RecordNode, RecordNode> resolve, IBufferWriter<byte> bytes)
+    {
+        var writer = new Writer(resolve, bytes);
+        writer.Write(root, ((Parser)root.Source).RootHeader, idDelta: 0);
+        return [.. writer.Names.Keys];
+    }
+
+    /// <summary>The source of the nodes of one record.</summary>
+    private sealed class Parser(ReadOnlyMemory<byte> bytes)
+    {
+        /// <summary>The node of each field so far. The reference 0 is null.</summary>
+        private readonly List<RecordNode?> _fields = [null];
+
+        public List<(string Header, Type? Type)> Names { get; } = [];
+
+        public string? RootHeader { get; set; }
+
+        public (Field Field, string? Header) ReadHeader(ref Reader<SpanReaderInput> reader)
+        {
+            var start = (int)reader.Position;
+            var field = ClassNames.ReadHeader(ref reader);
+            if (field.WireType == WireType.Extended || field.SchemaType == SchemaType.Expected)
+                return (field, null);
+            var rest = Reader.Create(bytes.Span[start..], reader.Session);
+            if (new Tag(rest.ReadByte()).HasExtendedFieldId)
+                rest.ReadVarUInt32();
+            if (field.SchemaType == SchemaType.Referenced)
+                return (field, Names.ElementAtOrDefault((int)rest.ReadVarUInt32() - 1).Header ?? throw Irregular());
+            var header = (char)field.SchemaType + Encoding.Latin1.GetString(bytes.Span[(start + (int)rest.Position)..(int)reader.Position]);
+            if (field.SchemaType == SchemaType.Encoded)
+                Names.Add((header, field.FieldType));
+            return (field, header);
+        }
+
+        public RecordNode Read(ref Reader<SpanReaderInput> reader, Field field)
+        {
+            RuntimeHelpers.EnsureSufficientExecutionStack();
+            if (field.WireType == WireType.Reference)
+                return ReadReference(reader.ReadVarUInt32());
+            if (field.WireType == WireType.TagDelimited)
+                return ReadObject(ref reader, field);
+            var start = (int)reader.Position;
+            Nesting.SkipValue(ref reader, field.WireType);
+            var bits = bytes[start..(int)reader.Position];
+
+            // The first byte of the other forms has their length.
+            var isBlank = field.WireType switch
+            {
+                WireType.VarInt => bits.Span is [1],
+                WireType.LengthPrefixed => !bits.Span[1..].ContainsAnyExcept((byte)0),
+                _ => !bits.Span.ContainsAnyExcept((byte)0),
+            };
+            var node = new RecordNode(this, (byte)field.WireType) { Scalar = bits, IsBlank = isBlank };
+            _fields.Add(node);
+            return node;
+        }
+
+        private static InvalidDataException Irregular() => new("A codec of the application has written an irregular reference.");
+
+        private RecordNode ReadReference(uint number)
+        {
+            _fields.Add(null);
+            if (number == 0)
+                return new(this, (byte)WireType.Reference) { Scalar = Zero, IsBlank = true };
+            if (number >= _fields.Count
+                || _fields[(int)number] is not { Form: (byte)WireType.TagDelimited or (byte)WireType.LengthPrefixed } target)
+                throw Irregular();
+            target.Uses++;
+            return target;
+        }
+
+        private RecordNode ReadObject(ref Reader<SpanReaderInput> reader, Field field)
+        {
+            var node = new RecordNode(this, (byte)field.WireType) { Fields = [], NamedType = field.FieldType };
+            _fields.Add(node);
+            var id = 0u;
+            while (ReadHeader(ref reader) is { Field.IsEndObject: false } next)
+            {
+                if (next.Field.IsEndBaseFields)
+                {
+                    node.Sections++;
+                    id = 0;
+                    continue;
+                }
+
+                id += next.Field.FieldIdDelta;
+                node.Fields.Add(new(new(Name: null, node.Sections - 1, id), Read(ref reader, next.Field), next.Header));
+            }
+
+            node.IsBlank = node.Fields.TrueForAll(inner => inner.Node.IsBlank);
+            return node;
+        }
+    }
+
+    private sealed class Writer(Func<RecordNode, RecordNode> resolve, IBufferWriter<byte> bytes)
+    {
+        private readonly Dictionary<RecordNode, uint> _numbers = [];
+        private uint _lastNumber;
+
+        public OrderedDictionary<string, uint> Names { get; } = [];
+
+        public void Write(RecordNode node, string? header, uint idDelta)
+        {
+            RuntimeHelpers.EnsureSufficientExecutionStack();
+            _lastNumber++;
+
+            // A struct or a number that two objects have inherited is no shared object.
+            if (node.Uses > 1 && _numbers.TryGetValue(node, out var first))
+            {
+                WriteHeader(WireType.Reference, header, idDelta);
+                WriteNumber(first);
+                return;
+            }
+
+            _numbers[node] = _lastNumber;
+            WriteHeader((WireType)node.Form, header, idDelta);
+            if (node.Fields is null)
+                bytes.Write(node.Scalar.Span);
+            else
+                WriteFields(node);
+        }
+
+        private void WriteFields(RecordNode node)
+        {
+            var section = 0;
+            var id = 0u;
+            foreach (var field in node.Fields!.OrderBy(field => (field.Key.Section, field.Key.Id)))
+            {
+                for (; section < field.Key.Section; section++, id = 0)
+                    bytes.Write([EndOfSection]);
+                Write(resolve(field.Node), field.Header, field.Key.Id - id);
+                id = field.Key.Id;
+            }
+
+            for (; section < node.Sections - 1; section++)
+                bytes.Write([EndOfSection]);
+            bytes.Write([EndOfObject]);
+        }
+
+        private void WriteHeader(WireType wire, string? header, uint idDelta)
+        {
+            var schema = header is null ? SchemaType.Expected : Names.ContainsKey(header) ? SchemaType.Referenced : (SchemaType)header[0];
+            bytes.Write([(byte)((uint)wire | (uint)schema | Math.Min(idDelta, Tag.FieldIdCompleteMask))]);
+            if (idDelta > Tag.MaxEmbeddedFieldIdDelta)
+                WriteNumber(idDelta);
+            if (schema == SchemaType.Referenced)
+                WriteNumber(Names[header!]);
+            else if (header is not null)
+                bytes.Write(Encoding.Latin1.GetBytes(header[1..]));
+            if (schema == SchemaType.Encoded)
+                Names.Add(header!, (uint)Names.Count + 1);
+        }
+
+        /// <summary>Seven bits in each byte. The lowest set bit of the first byte gives the number of bytes.</summary>
+        private void WriteNumber(uint value)
+        {
+            var count = (BitOperations.Log2(value) / 7) + 1;
+            BinaryPrimitives.WriteUInt64LittleEndian(bytes.GetSpan(sizeof(ulong)), (((ulong)value << 1) | 1) << (count - 1));
+            bytes.Advance(count);
+        }
+    }
+}

@@ -1,0 +1,234 @@
+using System.Collections;
+using System.Collections.Concurrent;
+using System.Reflection;
+using System.Reflection.Metadata;
+using System.Runtime.CompilerServices;
+using System.Text;
+using System.Text.Json;
+using Newtonsoft.Json;
+using Newtonsoft.Json.Serialization;
+using Orleans.Replication.Raft.StateMachine;
+using Orleans.Replication.Serialization.Classes;
+using JsonProperty = Newtonsoft.Json.Serialization.JsonProperty;
+using JsonSerializer = Newtonsoft.Json.JsonSerializer;
+
+namespace Orleans.Replication.Serialization.Kept;
+
+/// <summary>The records of Orleans' JSON serializer, with the settings of one provider.</summary>
+/// <remarks>A name that starts with <c>$</c> describes the record. It is never a member.</remarks>
+internal sealed class JsonRecords(JsonSerializerSettings settings) : RecordFormat
+{
+    /// <summary>The names come from records, so their number has a limit. Further ones are resolved each time.</summary>
+    private const int MaxNames = 4096;
+
+    private static readonly Layout Opaque = new();
+
+    private readonly ConcurrentDictionary<Type, Layout> _layouts = [];
+    private readonly ConcurrentDictionary<byte[], Layout?> _named = new(ByteKeyComparer.Instance);
+
+    /// <summary>Has the resolver and the converters of the settings, and of <see cref="JsonConvert.DefaultSettings"/>.</summary>
+    private JsonSerializer Serializer => field ??= JsonSerializer.CreateDefault(settings);
+
+    public override bool MayHaveUnknown(Type declared, ReadOnlySpan<byte> record)
+    {
+        try
+        {
+            var reader = JsonNodes.Open(record);
+            return reader.Read() && HasUnknown(ref reader, LayoutOf(declared));
+        }
+        catch (Exception error) when (error is System.Text.Json.JsonException or InvalidOperationException)
+        {
+            // Only Newtonsoft.Json reads it, as one with a bare NaN.
+            return false;
+        }
+    }
+
+    public override ParsedRecord Parse(ReadOnlyMemory<byte> record) => new(JsonNodes.Parse(record), []);
+
+    public override byte[] Write(ParsedRecord record, Dictionary<string, string> formerShapes, Func<RecordNode, RecordNode> resolve) =>
+        JsonNodes.Write(record.Root, resolve);
+
+    public override StoredClass? ClassOf(Type type) => LayoutOf(type).Class;
+
+    public override List<ItemNodes>? ItemsOf(RecordNode node, IEnumerable collection)
+    {
+        if (LayoutOf(collection.GetType()) is not { Item: not null } layout)
+            return null;
+        if (layout.HasKeys)
+        {
+            var entries = node.Fields!.Where(field => field.Key.Name is not (null or "$type"));
+            return [.. entries.Select(entry => new ItemNodes(JsonNodes.NameOf(entry), entry.Node))];
+        }
+
+        var list = node.Fields!.Find(field => field.Key.Name == "$values")?.Node ?? node;
+        return list.Form == (byte)JsonTokenType.StartArray ? list.Fields!.ConvertAll(item => new ItemNodes(null, item.Node)) : null;
+    }
+
+    public override string? TextOf(RecordNode scalar, Type type)
+    {
+        var text = JsonNodes.TextOf(scalar);
+        return type.IsEnum && text is not null ? (Enum.TryParse(type, text, out var value) ? TextOf(value) : null) : text;
+    }
+
+    /// <summary>Our own converters only change how a value is read.</summary>
+    private static bool IsForeign(JsonConverter? converter) =>
+        converter is not null && converter.GetType().Assembly != typeof(JsonRecords).Assembly;
+
+    private static ClassMember Describe(JsonProperty property, JsonObjectContract owner)
+    {
+        var declared = property.DeclaringType?.GetMember(property.UnderlyingName ?? "", StoredMembers.Own).FirstOrDefault();
+        var isOpaque = IsForeign(property.Converter ?? owner.ItemConverter) || IsForeign(property.ItemConverter);
+        var getter = property is { Readable: true, ValueProvider: { } values } && !isOpaque ? values.GetValue : (Func<object, object?>?)null;
+        return new(property.UnderlyingName ?? property.PropertyName!, property.PropertyType ?? typeof(object), getter)
+        {
+            MayCompute = declared is PropertyInfo { SetMethod: null, GetMethod: { } code } && !code.IsDefined(typeof(CompilerGeneratedAttribute)),
+        };
+    }
+
+    private static StoredClass Describe(JsonObjectContract contract)
+    {
+        var members = new Dictionary<string, ClassMember>(StringComparer.Ordinal);
+        var properties = contract.Properties.Where(one => one is { Ignored: false, PropertyName: not null }).ToList();
+        foreach (var property in properties)
+            members[property.PropertyName!] = Describe(property, contract);
+
+        // A record may be older than the default settings, and have the declared names.
+        foreach (var property in properties.Where(one => JsonConvert.DefaultSettings is not null && one.UnderlyingName is not null))
+            members.TryAdd(property.UnderlyingName!, members[property.PropertyName!]);
+        foreach (var parameter in contract.CreatorParameters.Where(one => one.PropertyName is not null))
+        {
+            if (!members.Keys.Contains(parameter.PropertyName, StringComparer.OrdinalIgnoreCase))
+                members[parameter.PropertyName!] = new(parameter.PropertyName!, typeof(object), Getter: null);
+        }
+
+        var inAnyCase = members.DistinctBy(one => one.Key, StringComparer.OrdinalIgnoreCase).ToDictionary(StringComparer.OrdinalIgnoreCase);
+        return new(
+            contract.CreatedType,
+            key => key.Name is { } name ? members.GetValueOrDefault(name) ?? inAnyCase.GetValueOrDefault(name) : null,
+            key => key.Name is not (null or ['$', ..]) && contract.ExtensionDataSetter is null);
+    }
+
+    private Layout LayoutOf(Type type) => _layouts.GetOrAdd(type, static (type, self) => self.CreateLayout(type), this);
+
+    private Layout CreateLayout(Type type)
+    {
+        if (Nullable.GetUnderlyingType(type) is { } bare)
+            return LayoutOf(bare);
+        if (type == typeof(object) || (type.IsAbstract && !type.IsAssignableTo(typeof(IEnumerable))))
+            return Opaque;
+        try
+        {
+            var contract = Serializer.ContractResolver.ResolveContract(type);
+            if (type.IsDefined(typeof(JsonConverterAttribute)) || IsForeign(contract.Converter)
+                || Serializer.Converters.Any(converter => converter.CanConvert(type)))
+                return Opaque;
+            return contract switch
+            {
+                JsonObjectContract members => new() { Class = Describe(members), IsFinal = type.IsSealed },
+                JsonContainerContract container when IsForeign(container.ItemConverter) => Opaque,
+                JsonArrayContract list => new() { Item = list.CollectionItemType ?? typeof(object), IsFinal = !type.IsAbstract },
+                JsonDictionaryContract entries => new() { Item = entries.DictionaryValueType ?? typeof(object), HasKeys = true },
+                _ => Opaque,
+            };
+        }
+        catch (Exception error) when (error is not OutOfMemoryException)
+        {
+            // The serializer refuses the class, and reports that itself.
+            return Opaque;
+        }
+    }
+
+    /// <returns>Null if no class has that name. It may have been renamed.</returns>
+    private Layout? FindNamed(ReadOnlySpan<byte> name)
+    {
+        if (_named.GetAlternateLookup<ReadOnlySpan<byte>>().TryGetValue(name, out var layout))
+            return layout;
+        try
+        {
+            var parsed = TypeName.Parse(Encoding.UTF8.GetString(name), new() { MaxNodes = int.MaxValue });
+            layout = Serializer.SerializationBinder.BindToType(parsed.AssemblyName?.FullName, parsed.FullName) is { } type ? LayoutOf(type) : null;
+        }
+        catch (Exception error) when (error is not OutOfMemoryException)
+        {
+            layout = null;
+        }
+
+        if (_named.Count < MaxNames)
+            _named.TryAdd(name.ToArray(), layout);
+        return layout;
+    }
+
+    /// <summary>Moves past the value at which the reader stands, unless it finds an unknown member.</summary>
+    private bool HasUnknown(ref Utf8JsonReader reader, Layout layout)
+    {
+        RuntimeHelpers.EnsureSufficientExecutionStack();
+        if (reader.TokenType == JsonTokenType.StartObject)
+            return HasUnknownMember(ref reader, layout);
+        if (reader.TokenType != JsonTokenType.StartArray)
+            return false;
+        var item = layout.Item is null ? Opaque : LayoutOf(layout.Item);
+        while (reader.Read() && reader.TokenType != JsonTokenType.EndArray)
+        {
+            if (HasUnknown(ref reader, item))
+                return true;
+        }
+
+        return false;
+    }
+
+    private bool HasUnknownMember(ref Utf8JsonReader reader, Layout layout)
+    {
+        while (reader.Read() && reader.TokenType == JsonTokenType.PropertyName)
+        {
+            var name = reader.ValueSpan;
+            var inner = layout.HasKeys ? layout.Item : null;
+            if (name is not [(byte)'$', ..] && layout.Class is { } owner && !layout.TryFind(ref reader, owner, out inner))
+                return true;
+            reader.Read();
+            if (reader.TokenType == JsonTokenType.String && !layout.IsFinal && name.SequenceEqual("$type"u8))
+            {
+                if (FindNamed(reader.ValueSpan) is not { } named)
+                    return true;
+                layout = named;
+            }
+            else if (reader.TokenType is JsonTokenType.StartObject or JsonTokenType.StartArray
+                && HasUnknown(ref reader, name.SequenceEqual("$values"u8) ? layout : inner is null ? Opaque : LayoutOf(inner)))
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
+
+    /// <summary>How a type is stored: with members, with items, or in an unknown way.</summary>
+    private sealed class Layout
+    {
+        /// <summary>The type of each member that a record has had, by the bytes of its name.</summary>
+        private readonly ConcurrentDictionary<byte[], Type?> _members = new(concurrencyLevel: 1, capacity: 8, ByteKeyComparer.Instance);
+
+        public StoredClass? Class { get; init; }
+
+        public Type? Item { get; init; }
+
+        public bool HasKeys { get; init; }
+
+        /// <summary>True if the name of a class in the record would tell nothing more.</summary>
+        public bool IsFinal { get; init; }
+
+        /// <param name="type">Null if the member cannot be looked into.</param>
+        /// <returns>False if the name at which the reader stands is one to keep.</returns>
+        public bool TryFind(ref Utf8JsonReader reader, StoredClass owner, out Type? type)
+        {
+            if (_members.GetAlternateLookup<ReadOnlySpan<byte>>().TryGetValue(reader.ValueSpan, out type))
+                return true;
+            var key = new MemberKey(reader.GetString());
+            if (owner.Find(key) is not { } member)
+                return !owner.Keeps(key);
+            type = member.Getter is null ? null : member.Type;
+            if (_members.Count < MaxNames)
+                _members.TryAdd(reader.ValueSpan.ToArray(), type);
+            return true;
+        }
+    }
+}

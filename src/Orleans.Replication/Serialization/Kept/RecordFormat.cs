@@ -1,0 +1,85 @@
+using System.Collections;
+using System.Globalization;
+using Orleans.Replication.Serialization.Classes;
+
+namespace Orleans.Replication.Serialization.Kept;
+
+/// <summary>A member that a class of this build has.</summary>
+/// <param name="Name">Its declared name.</param>
+/// <param name="Getter">Null if it has none, or if a converter decides what is stored of it.</param>
+internal sealed record ClassMember(string Name, Type Type, Func<object, object?>? Getter)
+{
+    /// <summary>True for a getter without a setter that has code. It may compute its value.</summary>
+    public bool MayCompute { get; init; }
+
+    /// <returns>Null also if the getter throws.</returns>
+    public object? ValueIn(object owner)
+    {
+        try
+        {
+            return Getter?.Invoke(owner);
+        }
+        catch (Exception error) when (error is not OutOfMemoryException)
+        {
+            return null;
+        }
+    }
+}
+
+/// <summary>The members of a class in one format.</summary>
+/// <param name="find">Returns null for a member that the class lacks.</param>
+/// <param name="mayKeep">False for a field that may be stored although no member describes it.</param>
+internal sealed class StoredClass(Type type, Func<MemberKey, ClassMember?> find, Func<MemberKey, bool> mayKeep)
+{
+    public Type Type => type;
+
+    /// <summary>The classes of .NET and of Orleans only lead to the objects within them.</summary>
+    public bool IsOfApplication { get; } = StoredMembers.IsOfApplication(type);
+
+    public bool IsChangedByCopy { get; } = ChangesByCopy(type);
+
+    /// <summary>True for a struct, and for a class without a field that can be set. To change an item, code replaces it.</summary>
+    public static bool ChangesByCopy(Type type) => type.IsValueType || type == typeof(object)
+        || (Array.TrueForAll(type.GetFields(StoredMembers.Own), one => one.IsInitOnly) && ChangesByCopy(type.BaseType ?? typeof(object)));
+
+    public ClassMember? Find(MemberKey key) => find(key);
+
+    /// <summary>Call it for a field without a member.</summary>
+    public bool Keeps(MemberKey key) => IsOfApplication && mayKeep(key);
+}
+
+/// <summary>An item of a stored collection.</summary>
+/// <param name="Key">Null unless the collection is a dictionary.</param>
+internal readonly record struct ItemNodes(RecordNode? Key, RecordNode Value);
+
+/// <summary>Reads and writes the records of one serializer without their classes. Thread-safe.</summary>
+internal abstract class RecordFormat
+{
+    /// <summary>True for the types whose values show which object a stored item has become.</summary>
+    public static bool HasText(Type type) =>
+        type == typeof(string) || type == typeof(Guid) || Type.GetTypeCode(type) is >= TypeCode.SByte and <= TypeCode.UInt64;
+
+    /// <summary>Returns the text of a value whose type <see cref="HasText"/>. That of an enum is its number.</summary>
+    public static string TextOf(object? value) =>
+        value is Enum number ? number.ToString("D") : Convert.ToString(value, CultureInfo.InvariantCulture) ?? "";
+
+    /// <summary>False if the classes have each member of a record. This runs at each read, so it must be fast.</summary>
+    public abstract bool MayHaveUnknown(Type declared, ReadOnlySpan<byte> record);
+
+    /// <exception cref="InvalidDataException">Only the serializer itself can read the record.</exception>
+    public abstract ParsedRecord Parse(ReadOnlyMemory<byte> record);
+
+    /// <summary>Writes a record that has gained fields of earlier ones.</summary>
+    /// <param name="formerShapes">The <see cref="ParsedRecord.Shapes"/> that describe those fields.</param>
+    /// <param name="resolve">Returns the node to write in place of a node.</param>
+    public abstract byte[] Write(ParsedRecord record, Dictionary<string, string> formerShapes, Func<RecordNode, RecordNode> resolve);
+
+    /// <returns>Null for a scalar, for a collection, and if code of the application decides what is stored.</returns>
+    public abstract StoredClass? ClassOf(Type type);
+
+    /// <returns>Null if the items cannot be found.</returns>
+    public abstract List<ItemNodes>? ItemsOf(RecordNode node, IEnumerable collection);
+
+    /// <summary>Returns what <see cref="TextOf(object)"/> gives for a stored scalar of a type; null if that is unknown.</summary>
+    public abstract string? TextOf(RecordNode scalar, Type type);
+}

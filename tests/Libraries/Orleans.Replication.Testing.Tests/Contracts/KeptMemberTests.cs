@@ -1,0 +1,363 @@
+using System.Collections.Concurrent;
+using System.Collections.Immutable;
+using Orleans.Replication.Serialization.Kept;
+using static Orleans.Replication.Testing.Tests.Contracts.KeptClasses;
+
+namespace Orleans.Replication.Testing.Tests.Contracts;
+
+/// <summary>
+/// The build <c>After</c> stores an order. The build <c>Before</c>, which lacks some members, changes and saves it. Then
+/// <c>After</c> reads it again.
+/// </summary>
+public sealed class KeptMemberTests(RunningBuilds builds) : IClassFixture<RunningBuilds>
+{
+    private const string Refused = "refused";
+
+    /// <summary>Each edit, and the lines that come back with their discounts.</summary>
+    private static readonly Dictionary<string, (Action<Before> Edit, string Expected)> LineEdits = new()
+    {
+        ["nothing"] = (_ => { }, "a10 b20 c30"),
+        ["changed in place"] = (order => order.Lines.ForEach(line => (line.Sku, line.Count) = ($"{line.Sku}x", 9)), "ax10 bx20 cx30"),
+        ["reversed"] = (order => order.Lines.Reverse(), "c30 b20 a10"),
+        ["inserted"] = (order => order.Lines.Insert(0, new() { Sku = "d", Count = 1 }), "d0 a10 b20 c30"),
+        ["removed and added"] = (order => order.Lines[2] = new() { Sku = "d", Count = 1 }, "a10 b20 d0"),
+        ["filtered"] = (order => order.Lines = [.. order.Lines.Where(line => line.Sku != "a")], "b20 c30"),
+        ["emptied"] = (order => order.Lines = [], ""),
+        ["copied"] = (order => order.Lines = [.. order.Lines.Select(line => Copy(line, line.Count)).Reverse()], "c30 b20 a10"),
+        ["copied and changed"] = (order => order.Lines = [.. order.Lines.Select(line => Copy(line, 7))], "a10 b20 c30"),
+        ["all other"] = (order => order.Lines = [new() { Sku = "d", Count = 8 }], "d0"),
+        ["copied, changed and moved"] = (order => order.Lines = [Copy(order.Lines[1], 7)], Refused),
+    };
+
+    private static readonly Dictionary<string, (Func<ImmutableList<BeforeEntry>, ImmutableList<BeforeEntry>> Edit, string Expected)> EntryEdits = new()
+    {
+        ["with"] = (all => all.SetItem(1, all[1] with { Amount = 9 }), "a10 b20 c30"),
+        ["with, moved"] = (all => all.RemoveAt(0).Add(all[0] with { Amount = 9 }), "b20 c30 a10"),
+        ["window"] = (all => all.RemoveAt(0).Add(new("d", 1)), "b20 c30 d0"),
+        ["duplicated"] = (all => all.Add(all[0] with { Amount = 9 }), "a10 b20 c30 a0"),
+        ["other"] = (all => all.SetItem(1, new("d", 9)), "a10 d0 c30"),
+        ["renamed or other"] = (all => all.SetItem(1, all[1] with { Text = "d" }), Refused),
+        ["split"] = (all => all.RemoveAt(0).AddRange([all[0] with { Amount = 8 }, all[0] with { Amount = 9 }]), Refused),
+    };
+
+    public static MatrixTheoryData<string, string> LineRows => new(LineEdits.Keys, [Builds.Json, Builds.Binary]);
+
+    public static MatrixTheoryData<string, string> EntryRows => new(EntryEdits.Keys, [Builds.Json, Builds.Binary]);
+
+    public static TheoryData<string> Formats => [Builds.Json, Builds.Binary];
+
+    [Theory]
+    [MemberData(nameof(LineRows))]
+    public async Task In_a_list_a_value_follows_its_object(string edit, string format)
+    {
+        var found = await TryAsync(format, LineEdits[edit].Edit, order => order.Lines.Select(line => $"{line.Sku}{line.Discount}"));
+        Assert.Equal(LineEdits[edit].Expected, found);
+    }
+
+    [Theory]
+    [MemberData(nameof(EntryRows))]
+    public async Task In_a_list_of_records_a_value_follows_the_copy(string edit, string format)
+    {
+        var found = await TryAsync(
+            format, order => order.Entries = EntryEdits[edit].Edit(order.Entries), order => order.Entries.Select(one => $"{one.Text}{one.Fee}"));
+        Assert.Equal(EntryEdits[edit].Expected, found);
+    }
+
+    [Theory]
+    [MemberData(nameof(Formats))]
+    public async Task A_refusal_names_the_member_and_the_entry_that_accepts_the_loss(string format)
+    {
+        Action<Before> edit = order => order.Entries = EntryEdits["renamed or other"].Edit(order.Entries);
+        var refusal = await Assert.ThrowsAsync<ArgumentException>(() => SaveAsync(format, Order(), edit));
+        Assert.Contains("'BeforeEntry.Fee'", refusal.Message, StringComparison.Ordinal);
+        Assert.Contains("'lose-members/KeptClasses/state'", refusal.Message, StringComparison.Ordinal);
+
+        var order = await builds.RollBackAsync(format, Order(), HistoryOf(format), acceptsLoss: true, edit);
+        Assert.Equal([10, 0, 30], order.Entries.Select(entry => entry.Fee));
+        Assert.Equal(500, order.Credit);
+    }
+
+    [Fact]
+    public async Task A_text_that_other_members_share_does_not_prove_a_copy()
+    {
+        var stored = Order();
+        stored.Current!.Sku = stored.Entries[0].Text;
+        await Assert.ThrowsAsync<ArgumentException>(() =>
+            SaveAsync(Builds.Binary, stored, order => order.Entries = order.Entries.RemoveAt(0).Add(new(order.Current!.Sku, 9))));
+    }
+
+    [Theory]
+    [MemberData(nameof(Formats))]
+    public async Task A_blank_value_refuses_no_write(string format)
+    {
+        var stored = new After { Entries = [new("a", 1, 0)] };
+        var order = await SaveAsync(format, stored, order => order.Entries = [order.Entries[0] with { Text = "d" }]);
+        Assert.Equal(new("d", 1, 0), order.Entries.Single());
+    }
+
+    [Theory]
+    [MemberData(nameof(Formats))]
+    public async Task A_value_follows_its_member_and_its_key_when_the_object_is_replaced(string format)
+    {
+        var order = await SaveAsync(format, Order(), order =>
+        {
+            order.Current = new() { Sku = "x" };
+            order.ByName["k"] = new() { Sku = "y" };
+            order.ByName.Remove("gone");
+            order.ByName["moved"] = order.Lines[0];
+            order.Lines.RemoveAt(0);
+        });
+
+        Assert.Equal((500, "x", 40), (order.Credit, order.Current!.Sku, order.Current.Discount));
+        Assert.Equal(["k y50", "moved a10"], order.ByName.Select(entry => $"{entry.Key} {entry.Value.Sku}{entry.Value.Discount}").Order());
+    }
+
+    [Theory]
+    [MemberData(nameof(Formats))]
+    public async Task A_value_that_has_moved_with_its_object_does_not_double(string format)
+    {
+        var order = await SaveAsync(format, Order(), order =>
+        {
+            order.Lines.Add(order.Current!);
+            order.Current = new() { Sku = "x" };
+        });
+        Assert.Equal((40, 0), (order.Lines[^1].Discount, order.Current!.Discount));
+    }
+
+    [Theory]
+    [MemberData(nameof(Formats))]
+    public async Task An_object_brings_its_value_back_after_a_save_without_it(string format)
+    {
+        var stored = new After { Lines = [Line("a", 10)] };
+        BeforeLine? taken = null;
+        var order = await SaveAsync(format, stored, order => (taken, order.Lines) = (order.Lines[0], []), order => order.Current = taken);
+        Assert.Equal(10, order.Current!.Discount);
+    }
+
+    [Theory]
+    [MemberData(nameof(Formats))]
+    public async Task Shared_objects_stay_shared_while_their_numbers_change(string format)
+    {
+        var stored = Order();
+        stored.Favourite = stored.Lines[1];
+        stored.Extras = [stored.Lines[2], Line("only", 70), stored.Lines[0]];
+        stored.Extras.Add(stored.Extras[1]);
+        stored.Lines[0].Note = stored.Lines[2].Sku;
+
+        var order = await SaveAsync(
+            format, stored,
+            order => order.Lines.InsertRange(0, [new() { Sku = "d" }, new() { Sku = "e" }]),
+            order => order.Lines.RemoveAll(line => line.Sku == "c"),
+            order => order.Lines[^1].Count = 99);
+
+        Assert.Same(order.Lines[^1], order.Favourite);
+        Assert.Same(order.Lines[2], order.Extras[2]);
+        Assert.Same(order.Extras[1], order.Extras[3]);
+        Assert.Equal(["c30", "only70", "a10", "only70"], order.Extras.Select(line => $"{line.Sku}{line.Discount}"));
+        Assert.Equal(("c", 99), (order.Lines[2].Note, order.Favourite!.Count));
+    }
+
+    [Theory]
+    [MemberData(nameof(Formats))]
+    public async Task Subclasses_keep_their_members_and_a_kept_member_may_name_a_class(string format)
+    {
+        var stored = new After { Payments = [new AfterCard { Fee = 3, Bank = "x" }], Refund = new AfterVoucher { Fee = 4 } };
+        var order = await SaveAsync(format, stored, order => order.Payments.InsertRange(0, [new BeforeVoucher(), new BeforeCard()]), _ => { });
+
+        Assert.Equal([0, 0, 3], order.Payments.Select(payment => payment.Fee));
+        Assert.Equal("x", Assert.IsType<AfterCard>(order.Payments[2]).Bank);
+        Assert.Equal(4, Assert.IsType<AfterVoucher>(order.Refund).Fee);
+    }
+
+    [Theory]
+    [MemberData(nameof(Formats))]
+    public async Task Values_stay_with_their_items_in_collections_that_have_an_order_of_their_own(string format)
+    {
+        var numbers = Enumerable.Range(1, 40).ToList();
+        var stored = new After
+        {
+            Hashed = new(numbers.ToDictionary(number => $"k{number}", number => Line($"{number}", number))),
+            Stack = new(numbers.Select(number => Line($"{number}", number))),
+            Sorted = [.. numbers.Select(number => Line($"{number}", number))],
+            Pair = (1, Line("5", 5)),
+        };
+
+        var order = await SaveAsync(format, stored, order => order.Hashed.TryRemove("k7", out _), order => order.Stack.Pop());
+
+        var all = order.Hashed.Values.Concat(order.Stack).Concat(order.Sorted).Append(order.Pair.Line!).ToList();
+        Assert.Equal(39 + 39 + 40 + 1, all.Count);
+        Assert.All(all, line => Assert.Equal(line.Sku, $"{line.Discount}"));
+    }
+
+    [Theory]
+    [MemberData(nameof(Formats))]
+    public async Task A_member_that_is_filled_from_another_one_is_dropped(string format)
+    {
+        var order = await SaveAsync(format, new() { Price = 9, ExactPrice = 9.99m, Credit = 500 }, order => order.Price = 20);
+        Assert.Equal((20, null, 500), (order.Price, order.ExactPrice, order.Credit));
+    }
+
+    [Fact]
+    public async Task The_result_of_a_getter_is_not_kept()
+    {
+        await SaveAsync(Builds.Json, Order(), _ => { });
+        Assert.DoesNotContain(nameof(After.Summary), builds.LastRecord, StringComparison.Ordinal);
+        Assert.Contains(nameof(After.Credit), builds.LastRecord, StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [MemberData(nameof(Formats))]
+    public async Task A_record_with_only_known_members_needs_no_contract_and_holds_nothing(string format)
+    {
+        var stored = Order();
+        stored.Payments = [new AfterCard()];
+        Assert.Null(await builds.FindKeptAsync(format, stored));
+    }
+
+    private static AfterLine Line(string sku, int discount) => new() { Sku = sku, Count = discount / 10, Discount = discount };
+
+    private static After Order() => new()
+    {
+        Credit = 500,
+        Lines = [Line("a", 10), Line("b", 20), Line("c", 30)],
+        Entries = [new(new("a"), 1, 10), new(new("b"), 2, 20), new(new("c"), 3, 30)],
+        Current = Line("current", 40),
+        ByName = { ["gone"] = Line("gone", 60), ["k"] = Line("k", 50) },
+    };
+
+    /// <summary>As if the line had come from a caller.</summary>
+    private static BeforeLine Copy(BeforeLine line, int count) => new() { Sku = new(line.Sku), Count = count };
+
+    private MemberHistory HistoryOf(string format) =>
+        Builds.HistoryAfter([.. new[] { typeof(Before), typeof(After), typeof(Before) }.Select(type => builds.Contracts.Describe(format, type))]);
+
+    private Task<After> SaveAsync(string format, After stored, params Action<Before>[] edits) =>
+        builds.RollBackAsync(format, stored, HistoryOf(format), acceptsLoss: false, edits);
+
+    private async Task<string> TryAsync(string format, Action<Before> edit, Func<After, IEnumerable<string>> show)
+    {
+        try
+        {
+            var order = await SaveAsync(format, Order(), edit, _ => { });
+            Assert.Equal(500, order.Credit);
+            return string.Join(' ', show(order));
+        }
+        catch (ArgumentException error) when (error.Message.Contains("was replaced", StringComparison.Ordinal))
+        {
+            return Refused;
+        }
+    }
+}
+
+internal static class KeptClasses
+{
+    [GenerateSerializer]
+    internal sealed class Before
+    {
+        [Id(1)] public List<BeforeLine> Lines { get; set; } = [];
+
+        [Id(2)] public ImmutableList<BeforeEntry> Entries { get; set; } = [];
+
+        [Id(3)] public BeforeLine? Current { get; set; }
+
+        [Id(4)] public Dictionary<string, BeforeLine> ByName { get; set; } = [];
+
+        [Id(6)] public List<BeforePayment> Payments { get; set; } = [];
+
+        [Id(7)] public ConcurrentDictionary<string, BeforeLine> Hashed { get; set; } = [];
+
+        [Id(8)] public Stack<BeforeLine> Stack { get; set; } = [];
+
+        [Id(9)] public List<BeforeLine> Sorted { get; set => field = [.. value.OrderBy(line => line.Sku, StringComparer.Ordinal)]; } = [];
+
+        [Id(10)] public (int Number, BeforeLine? Line) Pair { get; set; }
+
+        [Id(11)] public int Price { get; set; }
+    }
+
+    [GenerateSerializer]
+    internal sealed class After
+    {
+        [Id(0)] public AfterLine? Favourite { get; set; }
+
+        [Id(1)] public List<AfterLine> Lines { get; set; } = [];
+
+        [Id(2)] public ImmutableList<AfterEntry> Entries { get; set; } = [];
+
+        [Id(3)] public AfterLine? Current { get; set; }
+
+        [Id(4)] public Dictionary<string, AfterLine> ByName { get; set; } = [];
+
+        [Id(5)] public AfterPayment? Refund { get; set; }
+
+        [Id(6)] public List<AfterPayment> Payments { get; set; } = [];
+
+        [Id(7)] public ConcurrentDictionary<string, AfterLine> Hashed { get; set; } = [];
+
+        [Id(8)] public Stack<AfterLine> Stack { get; set; } = [];
+
+        [Id(9)] public List<AfterLine> Sorted { get; set; } = [];
+
+        [Id(10)] public (int Number, AfterLine? Line) Pair { get; set; }
+
+        [Id(11)] public int Price { get; set; }
+
+        [Id(12), FilledFrom(nameof(Price))] public decimal? ExactPrice { get; set; }
+
+        [Id(30)] public int Credit { get; set; }
+
+        [Id(300)] public List<AfterLine> Extras { get; set; } = [];
+
+        public string Summary => $"{Lines.Count} lines";
+    }
+
+    [GenerateSerializer]
+    internal sealed class BeforeLine
+    {
+        [Id(0)] public string Sku { get; set; } = "";
+
+        [Id(1)] public int Count { get; set; }
+    }
+
+    [GenerateSerializer]
+    internal sealed class AfterLine
+    {
+        [Id(0)] public string Sku { get; set; } = "";
+
+        [Id(1)] public int Count { get; set; }
+
+        [Id(2)] public int Discount { get; set; }
+
+        [Id(3)] public string? Note { get; set; }
+    }
+
+    [GenerateSerializer]
+    internal sealed record BeforeEntry(string Text, int Amount);
+
+    [GenerateSerializer]
+    internal sealed record AfterEntry(string Text, int Amount, int Fee);
+
+    [GenerateSerializer]
+    internal abstract class BeforePayment;
+
+    [GenerateSerializer]
+    internal abstract class AfterPayment
+    {
+        [Id(0)] public int Fee { get; set; }
+    }
+
+    [GenerateSerializer]
+    internal sealed class BeforeCard : BeforePayment;
+
+    [GenerateSerializer]
+    internal sealed class AfterCard : AfterPayment
+    {
+        [Id(0)] public string? Bank { get; set; }
+    }
+
+    [GenerateSerializer]
+    internal sealed class BeforeVoucher : BeforePayment;
+
+    [GenerateSerializer]
+    internal sealed class AfterVoucher : AfterPayment;
+}
