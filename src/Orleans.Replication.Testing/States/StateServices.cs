@@ -2,8 +2,10 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging.Abstractions;
 using Orleans.Replication.Providers.States;
 using Orleans.Replication.Providers.States.Checks;
+using Orleans.Replication.Serialization.RoundTrips;
 using Orleans.Replication.Serialization.States;
 using Orleans.Serialization;
+using Orleans.Serialization.Serializers;
 
 namespace Orleans.Replication.Testing.States;
 
@@ -25,6 +27,8 @@ internal static class StateServices
             .AddSerializer(configure)
             .AddSingleton<OperationRunner>()
             .AddSingleton<ValueRecorder>()
+            .AddSingleton(provider => new WriteChecks(
+                isOn: true, provider.GetRequiredService<CodecProvider>(), TimeProvider.System, NullLogger.Instance))
             .AddSingleton(typeof(StateSerializer<>))
             .BuildServiceProvider();
 

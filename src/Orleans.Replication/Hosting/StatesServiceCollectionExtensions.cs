@@ -20,6 +20,7 @@ using Orleans.Replication.Providers.States.Checks;
 using Orleans.Replication.Providers.States.Leased;
 using Orleans.Replication.Serialization.Classes;
 using Orleans.Replication.Serialization.Kept;
+using Orleans.Replication.Serialization.RoundTrips;
 using Orleans.Replication.Serialization.Shapes;
 using Orleans.Replication.Serialization.States;
 using Orleans.Replication.Serialization.TypeNames;
@@ -44,7 +45,7 @@ internal static class StatesServiceCollectionExtensions
             var options = provider.GetRequiredService<IOptions<RaftReplicationOptions>>().Value;
             return new Strictness(options.StrictGrains, GrainsLog(provider)) { Permits = options.CatalogChanges };
         });
-        services.TryAddSingleton(provider => new LostMembers(SiloTime.Of(provider), GrainsLog(provider)));
+        WriteChecks.AddTo(services);
         services.TryAddSingleton<TypeNameClient>();
         services.TryAddSingleton<INoteStore>(
             provider => ActivatorUtilities.CreateInstance<NoteStore>(provider, GrainsLog(provider)));

@@ -8,6 +8,7 @@ using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Internals;
 using Orleans.Replication.Model;
 using Orleans.Replication.Serialization.Json;
+using Orleans.Replication.Serialization.RoundTrips;
 using Orleans.Replication.Serialization.TypeNames;
 using Orleans.Replication.Serialization.Values;
 using Orleans.Runtime;
@@ -91,6 +92,7 @@ internal static class ProviderOptions
     {
         services.AddProviderOptions(kind, name, configure, group, canShard: true);
         RenamedTypes.AddTo(services);
+        WriteChecks.AddTo(services);
         services.AddTransient<IConfigurationValidator>(provider =>
             new SerializerChoiceValidator($"{kind} '{name}'", provider.GetRequiredService<IOptionsMonitor<TOptions>>().Get(name)));
         services.AddTransient<IPostConfigureOptions<TOptions>, SerializerChoice<TOptions>>();
@@ -106,7 +108,7 @@ internal static class ProviderOptions
             return new ProviderValues(
                 serializer,
                 StorageSerializers.FindBinary(provider.GetRequiredService<InternalParts>(), serializer),
-                WriteChecks.Create(provider),
+                provider.GetRequiredService<WriteChecks>(),
                 provider.GetRequiredService<RenamedTypes>(),
                 usesStreams: dataKind == DataNames.Storage,
                 StorageSerializers.FindJson(provider.GetRequiredService<InternalParts>(), serializer))

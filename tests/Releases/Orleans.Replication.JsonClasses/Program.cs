@@ -1,4 +1,5 @@
 using System.CommandLine;
+using System.Runtime.Loader;
 using Orleans.Replication.JsonClasses;
 using Orleans.Replication.JsonClasses.Classes;
 using Orleans.Replication.JsonClasses.Runs;
@@ -48,8 +49,13 @@ async Task<int> RunAsync(ParseResult given)
         var trials = await TryAllAsync(given, workspace);
         if (given.GetValue(show) is not null)
             Report.Show(trials[0]);
-        var wrongContracts = ContractReport.Run(workspace, trials);
-        return Report.Summarize(trials, wrongContracts) == 0 ? 0 : 1;
+
+        // A file that is loaded by its path cannot be deleted on Windows.
+        using var image = File.OpenRead(workspace.Library);
+        var library = AssemblyLoadContext.Default.LoadFromStream(image);
+        var failed = RoundTripReport.Run(library, trials);
+        failed.UnionWith(ContractReport.Run(library, trials));
+        return Report.Summarize(trials, failed) == 0 ? 0 : 1;
     }
     finally
     {

@@ -119,7 +119,7 @@ internal sealed class OperationType<TState, TResult>(
         }
 
         if (!isSame)
-            states.RequireReadable(record, key, tables);
+            states.RequireRoundTrip((TState)state.Value!, record, key, tables);
         return isSame ? default : states.Keeper.AddTo(record, (TState)state.Value!, state.Unknown);
     }
 

@@ -11,7 +11,7 @@ using Orleans.Replication.Providers.Streams.Logs;
 using Orleans.Replication.Providers.Streams.Publishing;
 using Orleans.Replication.Providers.Streams.Reading;
 using Orleans.Replication.Raft;
-using Orleans.Replication.Serialization.Values;
+using Orleans.Replication.Serialization.RoundTrips;
 using Orleans.Runtime;
 using Orleans.Serialization;
 using Orleans.Streams;
@@ -25,7 +25,7 @@ internal sealed partial class RaftStreamAdapter(string name, IStreamQueueMapper 
 
     private readonly ConcurrentDictionary<QueueId, StreamQueue> _queues = [];
     private readonly Serializer _serializer = services.GetRequiredService<Serializer>();
-    private readonly WriteChecks _checks = WriteChecks.Create(services);
+    private readonly WriteChecks _checks = services.GetRequiredService<WriteChecks>();
 
     /// <summary>Null on a client.</summary>
     private readonly EventLogs? _logs = services.GetKeyedService<EventLogs>(name);

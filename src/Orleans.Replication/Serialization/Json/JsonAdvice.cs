@@ -4,13 +4,12 @@ using Microsoft.Extensions.Logging;
 using Newtonsoft.Json;
 using Newtonsoft.Json.Serialization;
 using Orleans.Replication.Model;
-using Orleans.Replication.Serialization.Classes;
 
 namespace Orleans.Replication.Serialization.Json;
 
 /// <summary>
-/// Logs once each member whose value JSON may not keep, with its remedy. The application may not need that value, so
-/// nothing is refused. Thread-safe.
+/// Logs once each member whose value JSON may not keep, with its remedy. These are the losses that the check of a write cannot
+/// see: those of a read, of a class with code of its own, and of a migration out. Thread-safe.
 /// </summary>
 internal sealed partial class JsonAdvice(ILoggerFactory loggers)
 {
@@ -24,9 +23,6 @@ internal sealed partial class JsonAdvice(ILoggerFactory loggers)
 
     public void LosesDefault(JsonMember member) => Log(
         member.Declared, "reads its initial value after 0, false or null was stored. Set that value when you create the state.");
-
-    public void KeepsInitialItems(JsonMember member) => Log(
-        member.Declared, "gets its initial items again at each read. Start it empty, and add them when you create the state.");
 
     public void CannotCreate(JsonMember member) => Log(
         member.Declared,
@@ -63,17 +59,6 @@ internal sealed partial class JsonAdvice(ILoggerFactory loggers)
             NeedsContracts(member, "ObjectCreationHandling = ObjectCreationHandling.Replace");
         else if (hasItems && !isShared && isCleared)
             WarnOfMoveOut(member.Declared, "would get its initial items again. Start it empty, and add them when you create the state.");
-        else if (hasItems && !isShared)
-            KeepsInitialItems(member);
-        else if (member is { Property.Writable: false, IsParameter: false } && (isReplaced || (inner is null && !isCollection)))
-            IsNotRead(member);
-    }
-
-    /// <summary>Without a setter and without an [Id], the member is probably a constant.</summary>
-    public void IsNotRead(JsonMember member)
-    {
-        if (member.Declared is PropertyInfo { SetMethod: not null } || member.Declared.IsDefined(typeof(IdAttribute)))
-            Log(member.Declared, "is not read. Give it a setter and [JsonProperty], or mark it [JsonIgnore].");
     }
 
     /// <param name="settings">What <see cref="JsonPropertyAttribute"/> needs to have the same effect.</param>
@@ -86,7 +71,7 @@ internal sealed partial class JsonAdvice(ILoggerFactory loggers)
             Log(member.Declared, problem, topic: settings);
     }
 
-    /// <summary>Names a member that the forms of cluster version 9 keep, and that Orleans' own reader would lose.</summary>
+    /// <summary>Names a member that these contracts keep, and that Orleans' own reader would lose.</summary>
     public void ReviewMoveOut(JsonMember member)
     {
         if (IdMembers.Contains(member.Property))
@@ -111,44 +96,10 @@ internal sealed partial class JsonAdvice(ILoggerFactory loggers)
             LogMember(marked.CreatedType, ExactMark.Name, "is unknown after the migration out. Declare a bool with that JSON name.");
     }
 
-    /// <summary>Finds the members that need no initial value to get lost.</summary>
-    public void FindUnstored(JsonObjectContract contract, object? blank)
-    {
-        var written = JsonMember.Of(contract).ToList();
-        foreach (var member in written.Where(member => member.HoldsValue))
-        {
-            if (member is { HasPrivateSetter: true, IsParameter: false, Property.Writable: true })
-                NeedsContracts(member, "");
-            if (member is { Property.Converter: null, Type.Name: "Stack`1" or "ConcurrentStack`1" or "ImmutableStack`1" })
-                Log(member.Declared, "is read in reverse order. Use a list.");
-        }
-
-        var names = written.Where(member => member.HoldsValue).Select(member => MemberNames.Plain(member.Declared.Name))
-            .ToHashSet(StringComparer.OrdinalIgnoreCase);
-        foreach (var (_, _, stored) in StoredMembers.Of(contract.CreatedType)?.All ?? [])
-        {
-            if (names.Contains(MemberNames.Plain(stored.Name)) || stored.IsDefined(typeof(JsonIgnoreAttribute)))
-                continue;
-
-            if (blank is null || stored is not FieldInfo list || !written.Exists(getter => Returns(getter, list, blank)))
-                Log(stored, "has an [Id], but is not stored. Give it [JsonProperty], or mark it [JsonIgnore].");
-        }
-    }
-
     public void OwnResolver(Type resolver)
     {
         if (_logged.TryAdd((resolver, "", null), true))
             LogOwnResolver(resolver);
-    }
-
-    /// <summary>JSON fills a private list through a getter that returns it. That getter may create it: <c>_lines ??= []</c>.</summary>
-    private static bool Returns(JsonMember getter, FieldInfo list, object blank)
-    {
-        var isLikely = list.GetValue(blank) is { } held
-            ? getter.Type.IsInstanceOfType(held)
-            : getter.Type.IsAssignableFrom(list.FieldType);
-        return isLikely && list.FieldType is { IsValueType: false, IsArray: false } && list.FieldType != typeof(string)
-            && getter.ValueIn(blank) is { } shown and not Array && ReferenceEquals(shown, list.GetValue(blank));
     }
 
     private void WarnOfMoveOut(MemberInfo member, string problem)

@@ -84,6 +84,11 @@ internal sealed class JsonContracts : DefaultContractResolver
     public static IContractResolver? OwnOf(JsonSerializerSettings? settings) =>
         settings?.ContractResolver is JsonContracts ? null : settings?.ContractResolver;
 
+    /// <summary>Returns the application's resolver that a serializer with these settings uses now; null if there is none.</summary>
+    public static IContractResolver? FindOwn(JsonSerializerSettings settings) => settings.ContractResolver is JsonContracts contracts
+        ? contracts.Own
+        : settings.ContractResolver ?? OwnOf(JsonConvert.DefaultSettings?.Invoke());
+
     /// <summary>Calls the serializer with a stream, for which it ignores <see cref="JsonConvert.DefaultSettings"/>.</summary>
     public static T WithoutDefaults<T>(Func<T> call)
     {

@@ -30,10 +30,10 @@ internal sealed class StoredDefaults(JsonProbe probe, SharedObjects shared, Json
         var blank = contract.Properties.Count > 0 ? probe.CreateBlank(contract) : null;
         var twin = blank is null ? null : probe.CreateBlank(contract);
         Mark(contract, new(blank, twin, shared.Root, Depth: 0), contractOf);
+        foreach (var member in JsonMember.Of(contract))
+            advice.ReviewMoveOut(member);
         if (probe.StoresAllOf(contract))
             StoreSimple(contract);
-        else
-            advice.FindUnstored(contract, blank);
     }
 
     private static bool HidesDefault(JsonMember member, object? initial) => (initial is not null && member.MayBeNull)
@@ -49,7 +49,6 @@ internal sealed class StoredDefaults(JsonProbe probe, SharedObjects shared, Json
     {
         foreach (var member in JsonMember.Of(contract))
         {
-            advice.ReviewMoveOut(member);
             if (!(member.Property.Writable || member.IsParameter) || !probe.StoresDefault(member))
                 continue;
             if ((member.Property.DefaultValueHandling ?? probe.Given.DefaultValueHandling) != DefaultValueHandling.Include)
@@ -90,9 +89,6 @@ internal sealed class StoredDefaults(JsonProbe probe, SharedObjects shared, Json
     {
         if (member.IsParameter ? member.Property.DefaultValue is not null : member.Property.Writable)
             TryStore(member);
-        else if (member is { HoldsValue: true, IsParameter: false } && JsonProbe.Plain.ResolveContract(member.Type)
-            is not (JsonArrayContract { CreatedType.IsArray: false } or JsonDictionaryContract))
-            advice.IsNotRead(member);
     }
 
     private void MarkInitial(JsonMember member, Blanks blanks, Func<Type, JsonContract> contractOf)

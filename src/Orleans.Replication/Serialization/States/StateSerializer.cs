@@ -5,6 +5,7 @@ using Orleans.Replication.Internals;
 using Orleans.Replication.Serialization.Binary;
 using Orleans.Replication.Serialization.Classes;
 using Orleans.Replication.Serialization.Kept;
+using Orleans.Replication.Serialization.RoundTrips;
 using Orleans.Replication.Serialization.Shapes;
 using Orleans.Replication.Tables;
 using Orleans.Serialization;
@@ -17,11 +18,8 @@ namespace Orleans.Replication.Serialization.States;
 /// <summary>Serializes states to records, and deserializes them.</summary>
 internal sealed class StateSerializer<TState>(
     Serializer<TState> serializer, IActivatorProvider activators, SerializerSessionPool sessions, MemberNotes? notes = null,
-    LostMembers? lost = null, IKeptRules? rules = null)
+    WriteChecks? checks = null, IKeptRules? rules = null)
 {
-    private static readonly bool IsAlwaysReadable =
-        Type.GetTypeCode(typeof(TState)) != TypeCode.Object || typeof(TState) == typeof(byte[]);
-
     private readonly Func<TState> _create = InitialState.FactoryOf<TState>(activators);
 
     private readonly RecordedTypes _members = new(sessions, notes);
@@ -30,9 +28,6 @@ internal sealed class StateSerializer<TState>(
     private readonly DecodedStates<TState>? _decoded = Immutability.Of(typeof(TState)) && !typeof(TState).IsValueType ? new() : null;
 
     private IFieldCodec<TState> Codec => field ??= sessions.CodecProvider.GetCodec<TState>();
-
-    /// <summary>See <see cref="LostMembers.IsSample"/>.</summary>
-    private long _sampleDueAt;
 
     public StateKeeper<TState> Keeper =>
         field ?? Interlocked.CompareExchange(ref field, new(this, new(_members, sessions), rules), null) ?? field;
@@ -44,40 +39,35 @@ internal sealed class StateSerializer<TState>(
     /// <param name="state">The state.</param>
     /// <param name="destination">Receives the record.</param>
     /// <param name="key">The key of the state (<see cref="StateKey"/>), for errors and notes.</param>
-    /// <exception cref="ArgumentException">The objects of the state are nested too deeply, or cannot be read again.</exception>
+    /// <exception cref="ArgumentException">The objects of the state are nested too deeply, or would not come back.</exception>
     public void Serialize(TState state, FieldWriter destination, ReadOnlySpan<byte> key)
     {
         var start = destination.WrittenMemory.Length;
         SerializeUnchecked(state, destination, key);
-        RequireReadable(destination.WrittenMemory[start..], key);
+        RequireRoundTrip(state, destination.WrittenMemory[start..], key);
     }
 
-    /// <summary>Decodes a new record. For example, two keys of a dictionary may have become equal in it.</summary>
-    /// <exception cref="ArgumentException">It cannot be read, so it must not be stored.</exception>
-    public void RequireReadable(ReadOnlyMemory<byte> record, ReadOnlySpan<byte> key, ReferenceTables? tables = null)
+    /// <summary>Checks that a new record gives its state back. For example, two keys of a dictionary may have become equal in it.</summary>
+    /// <exception cref="ArgumentException">The record must not be stored.</exception>
+    public void RequireRoundTrip(TState state, ReadOnlyMemory<byte> record, ReadOnlySpan<byte> key, ReferenceTables? tables = null)
     {
-        if (IsAlwaysReadable)
-            return;
-        using var loan = tables?.Lend();
-        try
+        var body = record[1..];
+        if (checks?.Binary.IsProven(state, body.Length) != true)
         {
-            using var pooled = loan is null ? sessions.GetSession() : null;
-            BinaryDecoder.DecodeOwn(pooled ?? loan!.Session, Codec, record.Span[1..]);
+            var copy = DecodeOwn(body.Span, key, tables);
+            if (checks?.CompareBinary(state, copy) is { } difference)
+                throw RefusedWrite.Changed(SubjectOf(key), difference);
         }
-        catch (Exception error) when (error is not OutOfMemoryException)
-        {
-            throw UnreadableWrite.ToError(key.IsEmpty ? "The value" : $"The value of {StateKey.Describe(key)}", error);
-        }
+
+        checks?.Lost.Watch(typeof(TState), state, body, sessions);
     }
 
-    /// <summary>Like <see cref="Serialize"/>, for a record that may not be stored. If it is, call <see cref="RequireReadable"/>.</summary>
+    /// <summary>Like <see cref="Serialize"/>, for a record that may not be stored. If it is, call <see cref="RequireRoundTrip"/>.</summary>
     public void SerializeUnchecked(TState state, FieldWriter destination, ReadOnlySpan<byte> key, ReferenceTables? tables = null)
     {
         using var loan = tables?.Lend();
         destination.Byte(FieldWriter.Format);
         var (_, length, namesTypes) = Nesting.Serialize(serializer, state, destination, "The value of", key, loan?.Session);
-        if (!IsAlwaysReadable && lost?.IsSample(length, ref _sampleDueAt) == true)
-            CompareWithCopy(state, destination.WrittenMemory[^length..]);
         destination.Rest(_members.SuffixOf(typeof(TState), destination.WrittenMemory.Span[^length..], namesTypes, key));
     }
 
@@ -113,19 +103,21 @@ internal sealed class StateSerializer<TState>(
         }
     }
 
-    private void CompareWithCopy(TState state, ReadOnlyMemory<byte> bytes) =>
-        lost!.Compare(state, bytes.Span, () => BinaryDecoder.Decode<TState>(sessions, bytes));
-}
+    private static string SubjectOf(ReadOnlySpan<byte> key) => key.IsEmpty ? "The value" : $"The value of {StateKey.Describe(key)}";
 
-/// <summary>Refuses a value that its serializer writes, but does not read.</summary>
-internal static class UnreadableWrite
-{
-    /// <remarks>It has no inner exception, because Orleans cannot send those of all serializers to a caller.</remarks>
-    public static ArgumentException ToError(string subject, Exception error) =>
-        new($"{subject} could not be read again, so nothing was written. The serializer reports: {MessagesOf(error)}");
-
-    private static string MessagesOf(Exception error) =>
-        error.InnerException is { } inner ? $"{error.Message} {MessagesOf(inner)}" : error.Message;
+    private TState? DecodeOwn(ReadOnlySpan<byte> body, ReadOnlySpan<byte> key, ReferenceTables? tables)
+    {
+        using var loan = tables?.Lend();
+        try
+        {
+            using var pooled = loan is null ? sessions.GetSession() : null;
+            return BinaryDecoder.DecodeOwn(pooled ?? loan!.Session, Codec, body);
+        }
+        catch (Exception error) when (error is not OutOfMemoryException)
+        {
+            throw RefusedWrite.Unreadable(SubjectOf(key), error);
+        }
+    }
 }
 
 /// <summary>The record of a state: <c>format | state, serialized by Orleans | types of its members</c>.</summary>

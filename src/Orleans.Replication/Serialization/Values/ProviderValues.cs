@@ -1,4 +1,3 @@
-using System.Collections.Concurrent;
 using Microsoft.Extensions.DependencyInjection;
 using Newtonsoft.Json;
 using Orleans.Replication.Groups.Catalog;
@@ -6,8 +5,8 @@ using Orleans.Replication.Internals;
 using Orleans.Replication.Raft.Runtime;
 using Orleans.Replication.Serialization.Binary;
 using Orleans.Replication.Serialization.Json;
+using Orleans.Replication.Serialization.RoundTrips;
 using Orleans.Replication.Serialization.Shapes;
-using Orleans.Replication.Serialization.States;
 using Orleans.Replication.Serialization.TypeNames;
 using Orleans.Runtime;
 using Orleans.Serialization;
@@ -20,30 +19,26 @@ namespace Orleans.Replication.Serialization.Values;
 /// types and the checks of a write. So grains, indexes, the tool and migrations see the same value. Thread-safe.
 /// </summary>
 /// <remarks>
-/// A write throws an <see cref="ArgumentException"/> for a value that is nested too deeply, or that cannot be read
-/// again. The argument <c>kind</c> begins its message: "The state". The argument <c>state</c> is the grain and the name
+/// A write throws an <see cref="ArgumentException"/> for a value that is nested too deeply, or that would not come
+/// back. The argument <c>kind</c> begins its message: "The state". The argument <c>state</c> is the grain and the name
 /// under which the members of a binary value are noted; default for none.
 /// </remarks>
 /// <param name="binary">See <see cref="ValueCodec"/>.</param>
+/// <param name="checks">Null to decode only what is probably unreadable.</param>
 /// <param name="renamed">Null outside a silo. Then former names and recorded types are not used.</param>
 /// <param name="usesStreams">See <see cref="ValueCodec"/>.</param>
 /// <param name="json">See <see cref="ValueCodec"/>.</param>
 internal sealed class ProviderValues(
-    IGrainStorageSerializer serializer, Serializer? binary, WriteChecks checks, RenamedTypes? renamed = null,
+    IGrainStorageSerializer serializer, Serializer? binary, WriteChecks? checks, RenamedTypes? renamed = null,
     bool usesStreams = false, JsonSerializerSettings? json = null)
 {
     private const string ToolKind = "The value";
 
     private readonly ValueCodec _codec = new(serializer, binary, usesStreams, json);
 
-    /// <summary>See <see cref="HasUsed"/>. It grows only with the classes of the program.</summary>
-    private readonly ConcurrentDictionary<Type, bool> _used = [];
-
     /// <summary>For a serializer that belongs to no provider of this process.</summary>
     public ProviderValues(IGrainStorageSerializer serializer, RenamedTypes? renamed = null, bool usesStreams = false)
-        : this(
-            serializer, StorageSerializers.FindBinary(serializer), new(decodesAll: false, TimeProvider.System), renamed,
-            usesStreams)
+        : this(serializer, StorageSerializers.FindBinary(serializer), checks: null, renamed, usesStreams)
     {
     }
 
@@ -59,8 +54,10 @@ internal sealed class ProviderValues(
     /// <summary>Null outside a silo.</summary>
     public JsonForms? Forms { get; init; }
 
-    /// <summary>True if cluster version 9 is in force. Ask before a value is encoded, because the version can rise meanwhile.</summary>
-    public bool WritesAllMembers => Forms is { StoresAll: true };
+    /// <summary>True for JSON before cluster version 9. Ask before a value is encoded, because the version can rise meanwhile.</summary>
+    public bool WritesFormerForm => json is not null && Forms is { StoresAll: false };
+
+    private ReadBack ReadBack => field ??= new(_codec, binary, json, checks, renamed);
 
     /// <summary>Returns the object of a provider that this silo has.</summary>
     /// <param name="kind">The kind of provider (<see cref="DataNames"/>).</param>
@@ -70,24 +67,20 @@ internal sealed class ProviderValues(
     /// <summary>Returns a copy that finds former names elsewhere. A rehearsal needs it, because it has no cluster.</summary>
     public ProviderValues With(RenamedTypes other) => new(serializer, binary, checks, other, usesStreams, json) { Forms = Forms };
 
-    /// <summary>True if Orleans' JSON serializer has written or read a value that is declared with this type.</summary>
-    public bool HasUsed(Type declared) => _used.ContainsKey(declared);
-
-    /// <summary>Returns the bytes to store. Decodes them first, if that is due.</summary>
+    /// <summary>Returns the bytes to store. Decodes them first, unless the value is proven to come back.</summary>
     public ReadOnlyMemory<byte> Write<T>(T value, string kind, (GrainId Grain, string Name) state = default)
     {
-        var written = _codec.Encode(value, kind);
-        if (IsCheckDue(value, written))
-            ReadBack(value, written, kind, isSample: true);
+        var written = Encode(value, kind);
+        ReadBack.Check(value, written, kind);
         return AddTypes<T>(written.Bytes, start: 0, state);
     }
 
     /// <summary>Returns the bytes to store, and the value that a reader gets from them.</summary>
     public (ReadOnlyMemory<byte> Bytes, T? Read) WriteAndRead<T>(T value, string kind, (GrainId Grain, string Name) state)
     {
-        var written = _codec.Encode(value, kind);
-        var bytes = AddTypes<T>(written.Bytes, start: 0, state);
-        return (bytes, ReadBack(value, written, kind, isSample: IsCheckDue(value, written)));
+        var written = Encode(value, kind);
+        var read = ReadBack.Read(value, written, kind);
+        return (AddTypes<T>(written.Bytes, start: 0, state), read);
     }
 
     /// <summary>Like <see cref="Write"/>, for a provider that uses streams.</summary>
@@ -96,25 +89,13 @@ internal sealed class ProviderValues(
         T value, string kind, ReadOnlyMemory<byte> header, (GrainId Grain, string Name) state,
         CancellationToken cancellationToken)
     {
-        var isDue = checks.IsDue(WriteChecks.ClassOf(value));
-        if (!isDue && binary is not null && IsOrleansBinary && renamed is not null)
+        if (binary is not null && IsOrleansBinary && renamed is not null)
             return WriteWithTypes(value, kind, header.Span, state);
 
+        var isFormerForm = WritesFormerForm;
         var record = await _codec.EncodeAsync(value, kind, header, cancellationToken).ConfigureAwait(false);
-        if (isDue || record.IsSuspect)
-        {
-            var written = record with { Bytes = record.Bytes[header.Length..] };
-            try
-            {
-                var read = await CheckAsync<T>(written.Bytes, cancellationToken).ConfigureAwait(false);
-                PassSample(value, written, read);
-            }
-            catch (Exception error) when (error is not (OutOfMemoryException or OperationCanceledException))
-            {
-                Judge(value, written, kind, error);
-            }
-        }
-
+        var written = record with { Bytes = record.Bytes[header.Length..], IsFormerForm = isFormerForm };
+        await ReadBack.CheckAsync(value, written, kind, cancellationToken).ConfigureAwait(false);
         return AddTypes<T>(record.Bytes, header.Length, state);
     }
 
@@ -198,78 +179,27 @@ internal sealed class ProviderValues(
 
     private ValueTask<T?> ReadWithAsync<T>(
         RenamedTypes.Reader<T> decode, ReadOnlyMemory<byte> bytes, (GrainId Grain, string Name) state,
-        CancellationToken cancellationToken)
-    {
-        NoteUse<T>();
-        return renamed is null
+        CancellationToken cancellationToken) =>
+        renamed is null
             ? decode(bytes, cancellationToken)
             : renamed.ReadAsync(IsOrleansBinary, bytes, decode, state, cancellationToken);
-    }
 
-    private ReadOnlyMemory<byte> AddTypes<T>(ReadOnlyMemory<byte> record, int start, (GrainId Grain, string Name) state)
-    {
-        NoteUse<T>();
-        return IsOrleansBinary && renamed is not null ? renamed.Members.Append<T>(record, start, state) : record;
-    }
-
-    private void NoteUse<T>()
-    {
-        if (json is not null && !HasUsed(typeof(T)))
-            _used[typeof(T)] = true;
-    }
+    private ReadOnlyMemory<byte> AddTypes<T>(ReadOnlyMemory<byte> record, int start, (GrainId Grain, string Name) state) =>
+        IsOrleansBinary && renamed is not null ? renamed.Members.Append<T>(record, start, state) : record;
 
     /// <summary>Like <see cref="AddTypes"/> after an encoding, with one copy of the value and one pass over its fields.</summary>
     private byte[] WriteWithTypes<T>(T value, string kind, ReadOnlySpan<byte> header, (GrainId Grain, string Name) state)
     {
         var (record, size) = _codec.BeginBinary(value, kind, header);
-        NoteUse<T>();
-        var written = record.WrittenMemory.Span[header.Length..];
-        return record.Rest(renamed!.Members.SuffixOf(typeof(T), written, size.NamesTypes, RecordedTypes.KeyOf(state))).ToArray();
+        var written = record.WrittenMemory[header.Length..];
+        ReadBack.Check(value, new(written, IsSuspect: false), kind);
+        return record.Rest(renamed!.Members.SuffixOf(typeof(T), written.Span, size.NamesTypes, RecordedTypes.KeyOf(state))).ToArray();
     }
 
-    private Task<T?> CheckAsync<T>(ReadOnlyMemory<byte> bytes, CancellationToken cancellationToken) =>
-        JsonWatch.Check(() => _codec.DecodeAsync<T>(bytes, cancellationToken).AsTask());
-
-    private bool IsCheckDue<T>(T value, WrittenValue written) =>
-        written.IsSuspect || checks.IsDue(WriteChecks.ClassOf(value));
-
-    private T? ReadBack<T>(T value, WrittenValue written, string kind, bool isSample)
+    private WrittenValue Encode<T>(T value, string kind)
     {
         Invariant.Holds(!usesStreams, "A write must be checked in the way in which its grain reads.");
-        try
-        {
-            var read = JsonWatch.Check(() => _codec.Decode<T>(written.Bytes));
-            if (isSample)
-                PassSample(value, written, read);
-            return read;
-        }
-        catch (Exception error) when (error is not OutOfMemoryException)
-        {
-            Judge(value, written, kind, error);
-            return value;
-        }
-    }
-
-    private void PassSample<T>(T value, WrittenValue written, T? read)
-    {
-        checks.Pass(WriteChecks.ClassOf(value));
-        if (IsOrleansBinary)
-            checks.Compare(value, written.Bytes.Span, read);
-    }
-
-    /// <summary>
-    /// Refuses a value that the serializer could not decode. But an application may still write the former name of a class,
-    /// so that it can roll back. Only a provider's read finds that class, so such a value passes.
-    /// </summary>
-    private void Judge<T>(T value, WrittenValue written, string kind, Exception error)
-    {
-        if (error is JsonSerializationException && !written.IsSuspect && renamed?.HasFormerName(written.Bytes.Span) == true)
-        {
-            checks.Pass(WriteChecks.ClassOf(value));
-            return;
-        }
-
-        checks.Fail(WriteChecks.ClassOf(value));
-        throw UnreadableWrite.ToError($"{kind} ({WriteChecks.ClassOf(value)})", error);
+        var isFormerForm = WritesFormerForm;
+        return _codec.Encode(value, kind) with { IsFormerForm = isFormerForm };
     }
 }

@@ -63,7 +63,7 @@ public sealed class ReadBackTests
     {
         var builder = new InProcessTestClusterBuilder(1);
         builder.Options.ConfigureFileLogging = builder.Options.InitializeClientOnDeploy = false;
-        return builder.AddRaftReplication(options => options.DecodeEveryWrite = true).ConfigureSilo((_, silo) =>
+        return builder.AddRaftReplication().ConfigureSilo((_, silo) =>
         {
             silo.AddRaftGrainStorageAsDefault().AddRaftGrainStorage("PubSubStore").AddRaftLogConsistencyProviderAsDefault()
                 .UseTransactions().AddRaftTransactionalStateStorageAsDefault()

@@ -2,7 +2,7 @@ namespace Orleans.Replication.Testing.Tests.Values;
 
 /// <summary>A generated value, with what serializers find hard. The same seed gives the same value.</summary>
 /// <remarks>
-/// It leaves out the list "What a serializer cannot keep" of docs/reference/values.md, and nothing else on purpose. Half
+/// It leaves out the list "What is not compared" of docs/reference/values.md, and nothing else on purpose. Half
 /// characters occur only where they make a record unreadable.
 /// </remarks>
 [GenerateSerializer, Alias("Values.Sample")]

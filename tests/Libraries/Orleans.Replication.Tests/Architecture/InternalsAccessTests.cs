@@ -34,6 +34,7 @@ public sealed partial class InternalsAccessTests
         "StateMethod.cs: NonPublic", "Immutability.cs: StoredMembers.Own",
         "MovedTypes.cs: GetType", "JsonProbe.cs: GetType", "JsonMember.cs: GetMember", "JsonMember.cs: StoredMembers.Own",
         "IdMembers.cs: StoredMembers.Own", "IdMembers.cs: GetProperty", "StackOrder.cs: StoredMembers.Own",
+        "StoredFormat.cs: nonPublic", "StoredFormat.cs: GetField", "StoredFormat.cs: StoredMembers.Own",
         // Whether a grain overrides a protected method.
         "DeclaredContracts.cs: NonPublic",
         // Our own generic methods.

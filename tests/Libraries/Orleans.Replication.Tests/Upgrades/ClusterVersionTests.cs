@@ -85,11 +85,11 @@ public sealed class ClusterVersionTests
         var restricted = JsonFormsTests.Member.Restricted();
 
         var before = values.BytesOf(restricted);
-        Assert.False(values.WritesAllMembers);
+        Assert.True(values.WritesFormerForm);
         await RaiseAsync(cluster);
         var after = values.BytesOf(restricted);
 
-        Assert.True(values.WritesAllMembers);
+        Assert.False(values.WritesFormerForm);
         Assert.Equal(["read", "post"], (await values.ReadAsync<JsonFormsTests.Member>(before, default, Cancelled))!.Rights);
         Assert.Equal(["read"], (await values.ReadAsync<JsonFormsTests.Member>(after, default, Cancelled))!.Rights);
     }

@@ -1,10 +1,12 @@
 using System.Buffers;
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Serialization.RoundTrips;
 using Orleans.Replication.Serialization.States;
 using Orleans.Replication.Serialization.TypeNames;
 using Orleans.Replication.Serialization.Values;
 using Orleans.Serialization;
+using Orleans.Serialization.Serializers;
 using Orleans.Storage;
 
 namespace Orleans.Replication.BinaryClasses.Runs;
@@ -33,10 +35,14 @@ internal sealed class Store<T>(IServiceProvider services) : Store
         new OrleansGrainStorageSerializer(services.GetRequiredService<Serializer>()),
         new RenamedTypes(services) { IsOffline = true }, usesStreams: true);
 
+    private readonly RoundTripCheck _roundTrips = new(new BinaryFormat(services.GetRequiredService<CodecProvider>()));
+
     public override Type Type => typeof(T);
 
     public override async ValueTask<ReadOnlyMemory<byte>> WriteAsync(object value, Way way)
     {
+        if (way == Way.ReplicatedState)
+            RequireRoundTrip((T)value);
         if (way == Way.GrainStorage)
             return await _storage.WriteAsync((T)value, "The state", header: default, state: default, CancellationToken.None);
         using var record = new FieldWriter();
@@ -50,6 +56,16 @@ internal sealed class Store<T>(IServiceProvider services) : Store
         Way.InPieces => _states.Deserialize(Split(record)),
         _ => _states.Deserialize(new(record)),
     };
+
+    /// <summary>These classes keep all their values. So the comparison must find nothing, with a proof and without one.</summary>
+    private void RequireRoundTrip(T value)
+    {
+        var serializer = services.GetRequiredService<Serializer>();
+        var bytes = serializer.SerializeToArray(value);
+        var isProven = _roundTrips.IsProven(value, bytes.Length);
+        if (_roundTrips.Compare(value, serializer.Deserialize<T>(bytes)) is { } difference)
+            throw new InvalidOperationException($"{(isProven ? "A proven value differs" : "A write would be refused")}. {difference}");
+    }
 
     private static ReadOnlySequence<byte> Split(ReadOnlyMemory<byte> record)
     {

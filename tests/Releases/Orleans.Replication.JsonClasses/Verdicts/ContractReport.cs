@@ -1,4 +1,4 @@
-using System.Runtime.Loader;
+using System.Reflection;
 using Orleans.Replication.JsonClasses.Classes;
 using Orleans.Replication.JsonClasses.Runs;
 
@@ -9,11 +9,8 @@ internal static class ContractReport
 {
     /// <summary>It runs in the main process. Its reads may damage statics, which only the workers' results depend on.</summary>
     /// <returns>The classes that failed.</returns>
-    public static HashSet<StateClass> Run(Workspace workspace, Trial[] trials)
+    public static HashSet<StateClass> Run(Assembly library, Trial[] trials)
     {
-        // A file that is loaded by its path cannot be deleted on Windows.
-        using var image = File.OpenRead(workspace.Library);
-        var library = AssemblyLoadContext.Default.LoadFromStream(image);
         var probes = Enum.GetValues<Settings>().ToDictionary(
             settings => settings,
             settings => new ContractProbe(library, Serializers.CreateServices(Build.Current, library, settings)));

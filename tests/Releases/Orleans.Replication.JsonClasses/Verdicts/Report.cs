@@ -9,7 +9,7 @@ internal static class Report
     private const int MaxExamples = 5;
 
     /// <returns>The number of classes that failed.</returns>
-    public static int Summarize(Trial[] trials, HashSet<StateClass> wrongContracts)
+    public static int Summarize(Trial[] trials, HashSet<StateClass> failedElsewhere)
     {
         Console.WriteLine("Right classes, from writer to reader (Plain is 0.4.0, Frozen is 0.5.0):");
         foreach (var pair in Job.Reads)
@@ -21,7 +21,7 @@ internal static class Report
         foreach (var rule in Rule.All)
             PrintFailures(rule, [.. findings[null].Where(finding => finding.Rule == rule)]);
 
-        var failed = findings[null].Select(finding => finding.Trial.Class).Union(wrongContracts).Count();
+        var failed = findings[null].Select(finding => finding.Trial.Class).Union(failedElsewhere).Count();
         if (failed > 0)
             Console.WriteLine("To see one class, run with the same --seed and with --show NUMBER.");
         Console.WriteLine($"{trials.Length - failed} passed, {failed} failed");

@@ -2,7 +2,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Orleans.Providers.Streams.Common;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Serialization.Binary;
-using Orleans.Replication.Serialization.Values;
+using Orleans.Replication.Serialization.RoundTrips;
 using Orleans.Runtime;
 using Orleans.Serialization;
 using Orleans.Streams;

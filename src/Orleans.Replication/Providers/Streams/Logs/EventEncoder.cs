@@ -1,17 +1,17 @@
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Serialization.Binary;
-using Orleans.Replication.Serialization.States;
-using Orleans.Replication.Serialization.Values;
+using Orleans.Replication.Serialization.RoundTrips;
 using Orleans.Serialization;
+using Orleans.Serialization.Session;
 
 namespace Orleans.Replication.Providers.Streams.Logs;
 
-/// <summary>Serializes the parts of an <see cref="EventBatch"/>, and refuses what no subscriber could read.</summary>
+/// <summary>Serializes the parts of an <see cref="EventBatch"/>, and refuses what a subscriber would not get as it is.</summary>
 internal static class EventEncoder
 {
     /// <param name="values">The application's objects in the part.</param>
     /// <param name="checks">Null to decode only what is deeply nested.</param>
-    /// <exception cref="ArgumentException">The part cannot be read again.</exception>
+    /// <exception cref="ArgumentException">The part would not come back.</exception>
     public static byte[] Encode<T>(T part, IEnumerable<object?> values, string kind, Serializer serializer, WriteChecks? checks)
     {
         var writer = FieldWriter.Key();
@@ -20,23 +20,31 @@ internal static class EventEncoder
 
         // Events have no limit of levels. Deep ones must only fit on the stack. Each level has two bytes or more.
         var isDeep = bytes.Length > 2 * Nesting.MaxDepth && Nesting.DepthOf(bytes) > Nesting.MaxDepth;
-        if (!isDeep && !values.Any(value => checks?.IsDue(WriteChecks.ClassOf(value)) == true))
-            return bytes;
-        var classes = values.Select(WriteChecks.ClassOf).Distinct().ToList();
+        var sessions = serializer.SessionPool;
+        if (isDeep || (checks is { IsOn: true } && !checks.Binary.IsProven(part, bytes.Length)))
+        {
+            var subject = $"{kind} ({string.Join(", ", values.Select(WriteChecks.ClassOf).Distinct())})";
+            var copy = Decode<T>(bytes, isDeep, sessions, subject);
+            if (checks?.CompareBinary(part, copy) is { } difference)
+                throw RefusedWrite.Changed(subject, difference);
+        }
+
+        if (!isDeep)
+            checks?.Lost.Watch(WriteChecks.ClassOf(values.First()), part, bytes, sessions);
+        return bytes;
+    }
+
+    private static T? Decode<T>(byte[] bytes, bool isDeep, SerializerSessionPool sessions, string subject)
+    {
         try
         {
-            var sessions = serializer.SessionPool;
-            var read = isDeep
+            return isDeep
                 ? BinaryDecoder.DecodeGuarded(sessions, sessions.CodecProvider.GetCodec<T>(), bytes)
                 : BinaryDecoder.Decode<T>(sessions, bytes);
-            classes.ForEach(type => checks?.Pass(type));
-            checks?.Compare(part, bytes, read);
-            return bytes;
         }
         catch (Exception error) when (error is not OutOfMemoryException)
         {
-            classes.ForEach(type => checks?.Fail(type));
-            throw UnreadableWrite.ToError($"{kind} ({string.Join(", ", classes)})", error);
+            throw RefusedWrite.Unreadable(subject, error);
         }
     }
 }

@@ -5,7 +5,7 @@ using Orleans.Configuration;
 using Orleans.Hosting;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Providers.Streams.Logs;
-using Orleans.Replication.Serialization.States;
+using Orleans.Replication.Serialization.RoundTrips;
 using Orleans.Replication.Serialization.Values;
 using Orleans.Replication.Tests.Providers.States;
 using Orleans.Replication.Tests.Silos;
@@ -28,7 +28,7 @@ public sealed partial class BinaryAdviceTests(BinaryAdviceTests.Silo silo) : ICl
     private IReplicationGroup Group => Services.GetRequiredService<IReplicationGroup>();
 
     [Fact]
-    public async Task Each_lost_member_is_named_once_and_the_write_succeeds()
+    public async Task Each_lost_private_member_is_named_once_and_the_write_succeeds()
     {
         var price = new Price(3000) { Currency = "NOK", Note = "a", Discount = 5, Cache = 1 };
 
@@ -46,7 +46,8 @@ public sealed partial class BinaryAdviceTests(BinaryAdviceTests.Silo silo) : ICl
         var serializer = Services.GetRequiredService<Serializer>();
 
         values.WriteAndRead<object>(new Journaled(1), "The event", state: default);
-        EventBatch.Encode(StreamId.Create("a", "b"), [new Published(1)], context: null, serializer, WriteChecks.Create(Services));
+        var checks = Services.GetRequiredService<WriteChecks>();
+        EventBatch.Encode(StreamId.Create("a", "b"), [new Published(1)], context: null, serializer, checks);
         await EditAsync<Agreed, Agreed>(new(1), "agreed");
 
         Assert.All((string[])["Journaled", "Published", "Agreed"], name => Assert.Single(Warnings($"+{name}.count ")));
@@ -75,7 +76,7 @@ public sealed partial class BinaryAdviceTests(BinaryAdviceTests.Silo silo) : ICl
         var bytes = Services.GetRequiredService<Serializer>().SerializeToArray(value);
         var before = GC.GetAllocatedBytesForCurrentThread();
 
-        Services.GetRequiredService<LostMembers>().Compare(value, bytes, () => copy);
+        Services.GetRequiredService<WriteChecks>().Lost.Compare(value, bytes, () => copy);
 
         Assert.InRange(GC.GetAllocatedBytesForCurrentThread() - before, 0, 8 << 20);
         Assert.Empty(Warnings("+Canvas.Scratch"));
@@ -188,14 +189,14 @@ public sealed partial class BinaryAdviceTests(BinaryAdviceTests.Silo silo) : ICl
 
         public long Cents => cents;
 
-        public string? Note { get; set => field = value?.Trim(); }
+        internal string? Note { get; set => field = value?.Trim(); }
 
         public int Cache { get => _cache; set => _cache = value; }
     }
 
     internal sealed partial class Price
     {
-        public int Discount { get; set; }
+        internal int Discount { get; set; }
     }
 
     [GenerateSerializer]
@@ -263,11 +264,11 @@ public sealed partial class BinaryAdviceTests(BinaryAdviceTests.Silo silo) : ICl
 
     internal sealed partial class Sketch
     {
-        public int Earlier { get; set; }
+        internal int Earlier { get; set; }
 
         public byte[] Scratch { get; } = new byte[1 << 20];
 
-        public int Later { get; set; }
+        internal int Later { get; set; }
     }
 
     internal class Bare

@@ -3,7 +3,6 @@ using System.ComponentModel;
 using System.Net;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
-using Microsoft.Extensions.Time.Testing;
 using Newtonsoft.Json;
 using Newtonsoft.Json.Converters;
 using Newtonsoft.Json.Serialization;
@@ -94,14 +93,11 @@ public sealed class JsonContractsTests : IDisposable
     }
 
     [Fact]
-    public void Each_member_that_remains_is_logged_once_and_stays_readable()
+    public void A_default_that_a_converter_cannot_read_is_logged_once_and_the_record_stays_readable()
     {
         ReadBack(ReadBack(new Remaining { Address = null }));
 
-        Assert.All(
-            (string[])["Hidden", "Set", "Map", "Fixed", "Address", "Undo", "Created"],
-            name => Assert.Single(_log.Of(LogLevel.Warning, $"Remaining.{name} ")));
-        Assert.Contains("Enclosed.Inner", Assert.Single(_log.Of(LogLevel.Warning, "Enclosed")), StringComparison.Ordinal);
+        Assert.Single(_log.Of(LogLevel.Warning, "Remaining.Address "));
     }
 
     [Fact]
@@ -114,9 +110,9 @@ public sealed class JsonContractsTests : IDisposable
     }
 
     [Fact]
-    public void Known_ways_to_an_unreadable_record_are_refused_also_between_two_samples()
+    public void Known_ways_to_an_unreadable_record_are_refused_also_without_the_checks()
     {
-        var writer = new ProviderValues(Ours, binary: null, new(decodesAll: false, new FakeTimeProvider()));
+        var writer = new ProviderValues(Ours);
 
         AssertRefused(new Validated(), new Validated().Reset());
         AssertRefused<IReadOnlyList<int>[]>([[]], [[1, 2]]);

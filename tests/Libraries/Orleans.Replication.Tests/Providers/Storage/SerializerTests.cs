@@ -1,7 +1,6 @@
 using System.Security.Cryptography;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
-using Microsoft.Extensions.Time.Testing;
 using Orleans.Hosting;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Providers.Storage;
@@ -73,9 +72,7 @@ public sealed class SerializerTests
     [Fact]
     public async Task Serializing_a_large_state_does_not_create_a_string_of_it()
     {
-        // The clock stands still, so only the first write is decoded.
-        var newtonsoft = new ProviderValues(
-            Serializers["Newtonsoft"](), binary: null, new(decodesAll: false, new FakeTimeProvider()), usesStreams: true);
+        var newtonsoft = new ProviderValues(Serializers["Newtonsoft"](), usesStreams: true);
         var parcel = new Parcel { Label = "large", Content = RandomNumberGenerator.GetBytes(LargeBytes) };
         await GrainRecord.EncodeAsync(newtonsoft, parcel, default, Cancelled);
         var before = GC.GetAllocatedBytesForCurrentThread();

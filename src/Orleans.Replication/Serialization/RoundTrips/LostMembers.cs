@@ -3,11 +3,12 @@ using System.Reflection;
 using Microsoft.Extensions.Logging;
 using Orleans.Replication.Serialization.Binary;
 using Orleans.Replication.Serialization.Classes;
+using Orleans.Serialization.Session;
 
-namespace Orleans.Replication.Serialization.States;
+namespace Orleans.Replication.Serialization.RoundTrips;
 
 /// <summary>
-/// Warns once of each member that a binary write has lost (<see cref="OmittedFields"/>). The member may be a cache, so
+/// Warns once of each private field that a binary write has lost (<see cref="OmittedFields"/>). The field may be a cache, so
 /// nothing is refused. Thread-safe.
 /// </summary>
 internal sealed partial class LostMembers(TimeProvider time, ILogger logger)
@@ -22,16 +23,21 @@ internal sealed partial class LostMembers(TimeProvider time, ILogger logger)
     /// <summary>It grows only with the members of the program.</summary>
     private readonly ConcurrentDictionary<(Module Module, int Token), bool> _logged = [];
 
-    /// <summary>Chooses the writes of a replicated class that are compared: the first, and then about one a second.</summary>
-    /// <param name="bytes">The size of the value.</param>
-    /// <param name="dueAt">The caller keeps it for the class. It starts as 0.</param>
-    public bool IsSample(int bytes, ref long dueAt)
+    /// <summary>When the next value of a class is compared. It grows only with the classes of the program.</summary>
+    private readonly ConcurrentDictionary<Type, long> _dueAt = [];
+
+    /// <summary>Compares the first value of each class, and then about one a second. Does not throw.</summary>
+    /// <param name="class">The class by which the writes are counted.</param>
+    /// <param name="value">The value that was serialized.</param>
+    /// <param name="bytes">The output of Orleans' serializer.</param>
+    /// <param name="sessions">They decode the copy.</param>
+    public void Watch<T>(Type @class, T value, ReadOnlyMemory<byte> bytes, SerializerSessionPool sessions)
     {
         var now = time.GetTimestamp();
-        if (bytes > MaxSampleBytes || now < Volatile.Read(ref dueAt))
-            return false;
-        Volatile.Write(ref dueAt, now + time.TimestampFrequency);
-        return true;
+        if (bytes.Length > MaxSampleBytes || (_dueAt.TryGetValue(@class, out var dueAt) && now < dueAt))
+            return;
+        _dueAt[@class] = now + time.TimestampFrequency;
+        CompareWithCopy(value, bytes, sessions);
     }
 
     /// <summary>Compares a value with what a reader gets. Does not throw.</summary>
@@ -54,6 +60,9 @@ internal sealed partial class LostMembers(TimeProvider time, ILogger logger)
             LogNotCompared(error, value?.GetType());
         }
     }
+
+    private void CompareWithCopy<T>(T value, ReadOnlyMemory<byte> bytes, SerializerSessionPool sessions) =>
+        Compare(value, bytes.Span, () => BinaryDecoder.Decode<T>(sessions, bytes));
 
     private void Warn(FieldInfo field)
     {

@@ -1,0 +1,65 @@
+using System.Buffers;
+using System.Globalization;
+using System.Numerics;
+using System.Text;
+
+namespace Orleans.Replication.Serialization.RoundTrips;
+
+/// <summary>Numbers, flags, texts, times and ids: when two are equal, and which of them each serializer keeps.</summary>
+internal static class Scalars
+{
+    private static readonly Type[] Others =
+        [typeof(Guid), typeof(DateTimeOffset), typeof(TimeSpan), typeof(DateOnly), typeof(TimeOnly), typeof(byte[])];
+
+    public static bool IsScalar(Type type) => Type.GetTypeCode(type) > TypeCode.DBNull || Others.Contains(type);
+
+    public static bool IsNumber(object value) =>
+        value is BigInteger || (value is not Enum && Convert.GetTypeCode(value) is >= TypeCode.SByte and <= TypeCode.Decimal);
+
+    /// <summary>Compares numbers by value, texts ordinally, and times with their kind or offset.</summary>
+    public static bool AreEqual(object value, object copy) => (value, copy) switch
+    {
+        (DateTime one, DateTime other) => one == other && one.Kind == other.Kind,
+        (DateTimeOffset one, DateTimeOffset other) => one.EqualsExact(other),
+        (byte[] one, byte[] other) => one.AsSpan().SequenceEqual(other),
+        _ when value.GetType() != copy.GetType() && IsNumber(value) && IsNumber(copy) => DigitsOf(value) == DigitsOf(copy),
+        _ => value.Equals(copy),
+    };
+
+    /// <summary>False if a text has half of a surrogate pair, which UTF-8 cannot hold.</summary>
+    public static bool IsKept(string? text)
+    {
+        var rest = text.AsSpan();
+        while (rest.IndexOfAnyInRange('\uD800', '\uDFFF') is >= 0 and var at)
+        {
+            if (Rune.DecodeFromUtf16(rest[at..], out _, out var length) != OperationStatus.Done)
+                return false;
+            rest = rest[(at + length)..];
+        }
+
+        return true;
+    }
+
+    public static bool IsKept(char character) => !char.IsSurrogate(character);
+
+    /// <summary>JSON may leave out a time that equals the default. A local time that the clock skips is read as another one.</summary>
+    public static bool IsKept(DateTime time) => time.Kind switch
+    {
+        DateTimeKind.Unspecified => true,
+        DateTimeKind.Utc => time.Ticks != 0,
+        _ => time.Year is > 2000 and < 9999 && time.ToUniversalTime().ToLocalTime() == time,
+    };
+
+    public static bool IsKept(DateTimeOffset time) => time.UtcTicks != 0 || time.Offset == TimeSpan.Zero;
+
+    /// <summary>True for the keys with which JSON stores its metadata.</summary>
+    public static bool IsReservedKey(string? key) => key is "$id" or "$ref" or "$type" or "$values" or "$value";
+
+    /// <summary>Returns the shortest text of a number, which is the same for 1.50m and 1.5.</summary>
+    private static string DigitsOf(object number)
+    {
+        var text = Convert.ToString(number, CultureInfo.InvariantCulture)!;
+        var fits = decimal.TryParse(text, NumberStyles.Float, CultureInfo.InvariantCulture, out var exact);
+        return fits ? exact.ToString("G29", CultureInfo.InvariantCulture) : text;
+    }
+}

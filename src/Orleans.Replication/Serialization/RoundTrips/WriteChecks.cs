@@ -1,0 +1,62 @@
+using System.Collections.Concurrent;
+using System.Reflection;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.DependencyInjection.Extensions;
+using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Options;
+using Orleans.Configuration;
+using Orleans.Replication.Model;
+using Orleans.Serialization.Serializers;
+
+namespace Orleans.Replication.Serialization.RoundTrips;
+
+/// <summary>What all kinds of data in a process share to check their writes. Thread-safe.</summary>
+/// <param name="isOn">See <see cref="RaftReplicationOptions.DecodeEveryWrite"/>.</param>
+internal sealed partial class WriteChecks(bool isOn, ICodecProvider codecs, TimeProvider time, ILogger logger)
+{
+    /// <summary>It grows only with the members of the program.</summary>
+    private readonly ConcurrentDictionary<(Type Class, MemberInfo? Member), bool> _logged = [];
+
+    public bool IsOn => isOn;
+
+    public RoundTripCheck Binary { get; } = new(new BinaryFormat(codecs));
+
+    public LostMembers Lost { get; } = new(time, logger);
+
+    public static void AddTo(IServiceCollection services) => services.TryAddSingleton(provider => new WriteChecks(
+        provider.GetRequiredService<IOptions<RaftReplicationOptions>>().Value.DecodeEveryWrite,
+        provider.GetRequiredService<CodecProvider>(),
+        SiloTime.Of(provider),
+        provider.GetRequiredService<ILoggerFactory>().CreateLogger(LogCategories.Grains)));
+
+    public static Type ClassOf<T>(T value) => value?.GetType() ?? typeof(T);
+
+    /// <summary>Compares a binary value with its decoded copy. Returns null if they are equal, or if the checks are off.</summary>
+    public ValueDifference? CompareBinary(object? value, object? copy) => isOn ? Binary.Compare(value, copy) : null;
+
+    /// <summary>Logs once a difference that the cluster's next version avoids.</summary>
+    public void Tolerate(Type @class, ValueDifference difference)
+    {
+        if (_logged.TryAdd((@class, difference.Member), true))
+            LogTolerated(@class, difference.Member?.Name ?? @class.Name);
+    }
+
+    [LoggerMessage(Level = LogLevel.Warning, Message =
+        "A {Class} was stored in the form that older silos read, so '{Member}' does not come back as it was. After the rise of "
+        + "the cluster version, such a value is stored whole.")]
+    private partial void LogTolerated(Type @class, string member);
+}
+
+/// <summary>The refusals of a value that its serializer writes, but does not give back.</summary>
+internal static class RefusedWrite
+{
+    /// <remarks>It has no inner exception, because Orleans cannot send those of all serializers to a caller.</remarks>
+    public static ArgumentException Unreadable(string subject, Exception error) =>
+        new($"{subject} could not be read again, so nothing was written. The serializer reports: {MessagesOf(error)}");
+
+    public static ArgumentException Changed(string subject, ValueDifference difference) =>
+        new($"{subject} would not come back as it is, so nothing was written. {difference}");
+
+    private static string MessagesOf(Exception error) =>
+        error.InnerException is { } inner ? $"{error.Message} {MessagesOf(inner)}" : error.Message;
+}

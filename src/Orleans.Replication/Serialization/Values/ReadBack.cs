@@ -1,0 +1,123 @@
+using Newtonsoft.Json;
+using Orleans.Replication.Serialization.Json;
+using Orleans.Replication.Serialization.RoundTrips;
+using Orleans.Replication.Serialization.TypeNames;
+using Orleans.Serialization;
+
+namespace Orleans.Replication.Serialization.Values;
+
+/// <summary>
+/// Refuses each write of one provider that would not come back as it is, for <see cref="ProviderValues"/>. Each method throws an
+/// <see cref="ArgumentException"/> for such a value. Thread-safe.
+/// </summary>
+/// <param name="checks">Null to decode only what is probably unreadable.</param>
+internal sealed class ReadBack(
+    ValueCodec codec, Serializer? binary, JsonSerializerSettings? json, WriteChecks? checks, RenamedTypes? renamed)
+{
+    private RoundTripCheck? _jsonCheck;
+
+    /// <summary>Null for a serializer whose rules are unknown. Its values are only decoded.</summary>
+    private RoundTripCheck? RoundTrips
+    {
+        get
+        {
+            if (json is null)
+                return binary is null ? null : checks?.Binary;
+            return _jsonCheck is { Format: JsonFormat { IsCurrent: true } } known ? known : _jsonCheck = new(new JsonFormat(json));
+        }
+    }
+
+    /// <summary>Decodes and compares a value, unless it is proven to come back.</summary>
+    public void Check<T>(T value, WrittenValue written, string kind)
+    {
+        if (IsDoubtful(value, written))
+            Read(value, written, kind);
+        else
+            WatchFields(value, written);
+    }
+
+    /// <summary>Like <see cref="Check"/>, for a provider that reads with streams.</summary>
+    public async ValueTask CheckAsync<T>(T value, WrittenValue written, string kind, CancellationToken cancellationToken)
+    {
+        if (!IsDoubtful(value, written))
+            return;
+        T? copy;
+        try
+        {
+            copy = await JsonWatch.Check(() => codec.DecodeAsync<T>(written.Bytes, cancellationToken).AsTask()).ConfigureAwait(false);
+        }
+        catch (Exception error) when (error is not (OutOfMemoryException or OperationCanceledException))
+        {
+            RefuseUnreadable(value, written, kind, error);
+            return;
+        }
+
+        RequireSame(value, copy, written, kind);
+    }
+
+    /// <summary>Like <see cref="Check"/>, but always decodes. Returns the value that a reader gets.</summary>
+    public T? Read<T>(T value, WrittenValue written, string kind)
+    {
+        T? copy;
+        try
+        {
+            copy = JsonWatch.Check(() => codec.Decode<T>(written.Bytes));
+        }
+        catch (Exception error) when (error is not OutOfMemoryException)
+        {
+            RefuseUnreadable(value, written, kind, error);
+            return value;
+        }
+
+        if (IsDoubtful(value, written))
+            RequireSame(value, copy, written, kind);
+        WatchFields(value, written);
+        return copy;
+    }
+
+    private static string SubjectOf<T>(T value, string kind) => $"{kind} ({WriteChecks.ClassOf(value)})";
+
+    private bool IsDoubtful<T>(T value, WrittenValue written) =>
+        written.IsSuspect || (checks is { IsOn: true } && RoundTrips?.IsProven(value, written.Bytes.Length) != true);
+
+    private void WatchFields<T>(T value, WrittenValue written)
+    {
+        if (binary is not null)
+            checks?.Lost.Watch(WriteChecks.ClassOf(value), value, written.Bytes, binary.SessionPool);
+    }
+
+    private void RequireSame<T>(T value, T? copy, WrittenValue written, string kind)
+    {
+        if (checks is not { IsOn: true } || RoundTrips?.Compare(value, copy) is not { } difference)
+            return;
+
+        // What no form keeps is refused before the rise too, while the team can still go back to the former release.
+        if ((written.IsFormerForm ? FindAfterRise(value, kind) : difference) is { } lasting)
+            throw RefusedWrite.Changed(SubjectOf(value, kind), lasting);
+        checks.Tolerate(WriteChecks.ClassOf(value), difference);
+    }
+
+    /// <summary>Returns the difference that a value would have in the forms of cluster version 9; null if it would come back.</summary>
+    private ValueDifference? FindAfterRise<T>(T value, string kind)
+    {
+        var bytes = JsonForms.Try(() => codec.Encode(value, kind).Bytes);
+        try
+        {
+            return RoundTrips!.Compare(value, JsonWatch.Check(() => codec.Decode<T>(bytes)));
+        }
+        catch (Exception error) when (error is not OutOfMemoryException)
+        {
+            throw RefusedWrite.Unreadable(SubjectOf(value, kind), error);
+        }
+    }
+
+    /// <summary>
+    /// Refuses a value that the serializer could not decode. But an application may still write the former name of a class,
+    /// so that it can roll back. Only a provider's read finds that class, so such a value passes.
+    /// </summary>
+    private void RefuseUnreadable<T>(T value, WrittenValue written, string kind, Exception error)
+    {
+        if (error is not JsonSerializationException || written.IsSuspect || renamed?.HasFormerName(written.Bytes.Span) != true)
+            throw RefusedWrite.Unreadable(SubjectOf(value, kind), error);
+    }
+}
