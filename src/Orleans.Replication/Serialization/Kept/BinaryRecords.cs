@@ -177,7 +177,8 @@ internal sealed class BinaryRecords(RecordedTypes types, SerializerSessionPool s
             // A base class can have a member with the same name.
             var described = Describe(member.Member);
             var isTaken = members.Values.Any(other => other.Name == described.Name);
-            members[new(Name: null, member.Section, member.Id)] = isTaken ? described with { Name = $"{described.Name}{member.Section}" } : described;
+            var key = new MemberKey(Name: null, member.Section, member.Id);
+            members[key] = isTaken ? described with { Name = $"{described.Name}{member.Section}" } : described;
         }
 
         return new(type, members.GetValueOrDefault, key => key.Section >= firstSection);

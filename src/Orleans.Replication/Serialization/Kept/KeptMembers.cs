@@ -40,7 +40,10 @@ internal sealed class KeptMembers
         foreach (var part in bound.Root.FindObjects().SelectMany(node => node.Children).Where(part => !part.IsBlank))
         {
             // A literal of the application is the same object wherever it is used.
-            if (part.Value is string text ? !ReferenceEquals(string.IsInterned(text), text) : part is { Fields: not null, Value: not (null or ValueType) })
+            var isDecoded = part.Value is string text
+                ? !ReferenceEquals(string.IsInterned(text), text)
+                : part is { Fields: not null, Value: not (null or ValueType) };
+            if (isDecoded)
                 lineage.Decoded.TryAdd(part.Value!, null);
         }
 

@@ -29,7 +29,7 @@ public sealed class KeptMemberTests(RunningBuilds builds) : IClassFixture<Runnin
         ["copied, changed and moved"] = (order => order.Lines = [Copy(order.Lines[1], 7)], Refused),
     };
 
-    private static readonly Dictionary<string, (Func<ImmutableList<BeforeEntry>, ImmutableList<BeforeEntry>> Edit, string Expected)> EntryEdits = new()
+    private static readonly Dictionary<string, (EntryEdit Edit, string Expected)> EntryEdits = new()
     {
         ["with"] = (all => all.SetItem(1, all[1] with { Amount = 9 }), "a10 b20 c30"),
         ["with, moved"] = (all => all.RemoveAt(0).Add(all[0] with { Amount = 9 }), "b20 c30 a10"),
@@ -39,6 +39,8 @@ public sealed class KeptMemberTests(RunningBuilds builds) : IClassFixture<Runnin
         ["renamed or other"] = (all => all.SetItem(1, all[1] with { Text = "d" }), Refused),
         ["split"] = (all => all.RemoveAt(0).AddRange([all[0] with { Amount = 8 }, all[0] with { Amount = 9 }]), Refused),
     };
+
+    private delegate ImmutableList<BeforeEntry> EntryEdit(ImmutableList<BeforeEntry> entries);
 
     public static MatrixTheoryData<string, string> LineRows => new(LineEdits.Keys, [Builds.Json, Builds.Binary]);
 

@@ -166,8 +166,11 @@ internal sealed class DictionaryOperations(OperationRunner runner)
                 return ofObject;
             if (Use(stored => stored.Find(key)) is not { } item || !keeper.MayHaveUnknown(new(item.Value)))
                 return null;
-            return _read?.FindLast(read => read.Key.AsSpan().SequenceEqual(key)).Kept
-                ?? (keeper.TryRead(item.Value, header, out var before) ? keeper.Find(new(item.Value), before, header, DictionaryKind.Provider) : null);
+            if (_read?.FindLast(read => read.Key.AsSpan().SequenceEqual(key)).Kept is { } ofKey)
+                return ofKey;
+            return keeper.TryRead(item.Value, header, out var before)
+                ? keeper.Find(new(item.Value), before, header, DictionaryKind.Provider)
+                : null;
         }
 
         private StoredItem? FindStored(TKey key)

@@ -179,7 +179,7 @@ internal static class Rollbacks
             return Of(services).Save(message);
         });
 
-        public Task CallAsync(Func<ICustomer, Task> call) => Deployment.CallAsync(async services =>
+        public Task<bool> CallAsync(Func<ICustomer, Task> call) => Deployment.CallAsync(async services =>
         {
             await call(Of(services));
             return true;
