@@ -49,8 +49,8 @@ internal sealed partial class ContractCheck(
 
     /// <summary>Held during each call of <see cref="ContractNoting"/> that asks the leader.</summary>
     private readonly SemaphoreSlim _turn = new(1);
+    private readonly TaskCompletionSource _wholeBuild = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private volatile bool _arePlainAdmitted;
-    private volatile bool _areAllAdmitted;
 
     /// <inheritdoc/>
     /// <remarks>A leader has all noted contracts, so it needs no request. It cannot ask whether a state has records.</remarks>
@@ -58,13 +58,15 @@ internal sealed partial class ContractCheck(
         ? null
         : "The leader is starting with a build that may misread stored states. Retry in a moment.";
 
-    public bool HasDeferredStates => _arePlainAdmitted && !_areAllAdmitted;
+    public bool HasDeferredStates => _arePlainAdmitted && !AreAllAdmitted;
 
     /// <summary>Describes the breaks of the current contracts that nobody has accepted, from the replica of this silo.</summary>
     public IEnumerable<string> OpenBreaks =>
         from state in noting.Local.States
         where state.Value.Break is not null
         select ContractRules.Describe(state.Key, state.Value.Break!);
+
+    private bool AreAllAdmitted => _wholeBuild.Task.IsCompleted;
 
     private bool Refuses => options.Value.RefuseBreakingChanges;
 
@@ -97,16 +99,17 @@ internal sealed partial class ContractCheck(
         await AdmitAsync(plain, cancellationToken).ConfigureAwait(false);
 
         // A standby outside Orleans runs no startup task and no grain, so it neither can nor must describe a deferred state.
-        _areAllAdmitted = plain.Count == declared.Count || options.Value.StaysOutOfOrleans;
+        if (plain.Count == declared.Count || options.Value.StaysOutOfOrleans)
+            _wholeBuild.TrySetResult();
         _arePlainAdmitted = true;
         foreach (var problem in ContractRules.FindUnchecked(plain))
             LogUnchecked(Refuses ? LogLevel.Warning : LogLevel.Information, problem);
     }
 
-    public bool MayDecode(GrainType grainType) => _areAllAdmitted || !Refuses || MayDecode(StatesOf(grainType, CancellationToken.None));
+    public bool MayDecode(GrainType grainType) => AreAllAdmitted || !Refuses || MayDecode(StatesOf(grainType, CancellationToken.None));
 
     public Task BeforeUseAsync(GrainType grainType, CancellationToken cancellationToken) =>
-        _areAllAdmitted ? Task.CompletedTask : AdmitEarlyAsync(grainType, cancellationToken);
+        AreAllAdmitted ? Task.CompletedTask : AdmitEarlyAsync(grainType, cancellationToken);
 
     private IReadOnlyList<DeclaredContract> StatesOf(GrainType grainType, CancellationToken cancellationToken) =>
         declared.DescribeGrain(Encoding.UTF8.GetString(DataNames.WithoutArguments(grainType.AsSpan())), cancellationToken);
@@ -132,12 +135,12 @@ internal sealed partial class ContractCheck(
 
     private async Task AdmitDeferredAsync(CancellationToken cancellationToken)
     {
-        if (_areAllAdmitted)
+        if (AreAllAdmitted)
             return;
         var states = declared.Describe(DescribedStates.All, cancellationToken);
         await RefuseAsync(states, waits: true, cancellationToken).ConfigureAwait(false);
         await AdmitAsync(states, cancellationToken).ConfigureAwait(false);
-        _areAllAdmitted = true;
+        _wholeBuild.TrySetResult();
     }
 
     /// <summary>Admits states whose contracts have served. That needs no leader, so a restart and a rollback never wait.</summary>
@@ -211,14 +214,18 @@ internal sealed partial class ContractCheck(
     {
         for (var pause = Pauses.First; ; pause = Pauses.After(pause))
         {
-            var isWholeBuild = _areAllAdmitted;
+            var isWholeBuild = AreAllAdmitted;
             var isNoted = false;
             var isWatching = false;
             AddToFolder();
             await InTurnAsync(NoteAsync, stopping).ConfigureAwait(false);
             if (isNoted && isWholeBuild && !isWatching)
                 return;
-            await Task.Delay(isNoted ? Interval : pause, time, stopping).ConfigureAwait(false);
+
+            // The next build is compared with the one that was noted last. So deferred states are noted as soon as they are admitted.
+            var delay = Task.Delay(isNoted ? Interval : pause, time, stopping);
+            var first = isWholeBuild ? delay : await Task.WhenAny(delay, _wholeBuild.Task).ConfigureAwait(false);
+            await first.ConfigureAwait(false);
 
             async Task NoteAsync()
             {

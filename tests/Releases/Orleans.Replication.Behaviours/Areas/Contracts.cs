@@ -130,7 +130,7 @@ public static partial class Contracts
         await using var cluster = await Cluster.StartAsync(silos: 3, settings: ["RefuseBreakingChanges=true"], configure: silo => silo
             .UseBuild(name => name == "silo-0" ? newBuild : typeof(MaskedKeeper))
             .AddStartupTask(WaitForOthersAsync, ServiceLifecycleStage.First + 1)
-            .AddStartupTask((_, _) => Task.FromResult(Interlocked.Increment(ref started))));
+            .AddStartupTask((_, _) => Task.FromResult(Interlocked.Increment(ref started)), ServiceLifecycleStage.Last));
         await cluster.SettleAsync();
         newBuild = typeof(MisreadingKeeper);
         started = 0;
