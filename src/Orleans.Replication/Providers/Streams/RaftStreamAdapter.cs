@@ -141,6 +141,7 @@ internal sealed class RaftStreamAdapterFactory : IQueueAdapterFactory
     public static void AddOptions(IServiceCollection services, string name, Action<RaftStreamOptions>? configureOptions)
     {
         services.TryAddSingleton<UnknownEvents>();
+        WriteChecks.AddTo(services);
         services.AddOptions<RaftStreamOptions>(name).Configure(configureOptions ?? (_ => { }));
         services.ConfigureNamedOptionForLogging<RaftStreamOptions>(name);
         services.AddTransient<IConfigurationValidator>(provider =>
