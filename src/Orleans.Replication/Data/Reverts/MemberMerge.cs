@@ -34,7 +34,7 @@ internal sealed class MemberMerge(IReadOnlyList<MemberNames> paths, ValueFormat 
             if (merged is null || present is null)
                 return null;
             if (!format.KeepsAllOf(present.Value))
-                return LeaveAlone("The record has a member that this build lacks, and would drop. Let the grain save it, or use that build.");
+                return LeaveAlone("The record has a member that this build lacks, and would drop. Use a build that has it.");
             var stored = format.FromJson(merged.Text);
             await format.CheckAsync(stored, cancellationToken).ConfigureAwait(false);
             return HasFormerValues(stored, good) ? stored : LeaveAlone("The class does not keep the former value. It may compute that member.");

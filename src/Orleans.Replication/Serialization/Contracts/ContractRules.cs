@@ -79,7 +79,7 @@ internal static class ContractRules
     public static bool HasServed(NotedContract? noted, long hash) => noted?.Served.Contains(hash) == true;
 
     /// <summary>Also tells builds apart that differ only in their <see cref="TypeContract.IdMembers"/>, once some are noted.</summary>
-    public static bool HasServed(NotedContract? noted, DeclaredContract own) =>
+    private static bool HasServedExactly(NotedContract? noted, DeclaredContract own) =>
         HasServed(noted, own.WholeHash) || (HasServed(noted, own.Hash) && noted!.Unpack() is not { HasIdMembers: true });
 
     public static ContractVerdict Judge(DeclaredContract own, NotedContract? noted, IEnumerable<string> permits)
@@ -91,7 +91,7 @@ internal static class ContractRules
         var hasDropped = former.Types.Any(type => type.LiveMembers.Any(member => member.WasDropped));
         if (isCurrent && !hasDropped && former.HasIdMembers == contract.HasIdMembers && noted.Served.TakeLast(2).Contains(own.WholeHash))
             return new(own, noted, Break: null, former.WithMarksOf(contract));
-        var hasServed = HasServed(noted, own);
+        var hasServed = HasServedExactly(noted, own);
         var retired = new Retirements { IsRollback = hasServed };
         var found = ContractComparison.Compare(former, formerState, contract, own.State, retired);
         if (hasServed && List(found.Dropped) is { } dropped && !permits.Contains(own.Permit))

@@ -180,15 +180,16 @@ public sealed class TwoBuildsTests(TwoBuilds builds) : IClassFixture<TwoBuilds>
         await RefusedAsync(parcel, p => p.Pack(plain), "does not have the class");
     }
 
+    /// <summary>No silo has had the mark, so no contract lets a save drop the member.</summary>
     [Fact]
-    public async Task An_old_caller_works_on_a_new_leader_and_may_lose_an_obsolete_member()
+    public async Task An_old_caller_with_an_obsolete_member_works_on_a_new_leader()
     {
         var cart = State<Older.Cart>();
 #pragma warning disable CS0618 // The newer build has removed it.
         await cart.WriteAsync(new() { Total = 1, Coupon = "spring" });
 
         Assert.Equal(3, await cart.ApplyAsync(c => c.Add(2)));
-        Assert.Equal((3, null), await cart.ReadAsync(c => (c.Total, c.Coupon)));
+        Assert.Equal((3, "spring"), await cart.ReadAsync(c => (c.Total, c.Coupon)));
 #pragma warning restore CS0618
     }
 

@@ -35,6 +35,8 @@ public sealed partial class InternalsAccessTests
         "MovedTypes.cs: GetType", "JsonProbe.cs: GetType", "JsonMember.cs: GetMember", "JsonMember.cs: StoredMembers.Own",
         "IdMembers.cs: StoredMembers.Own", "IdMembers.cs: GetProperty", "StackOrder.cs: StoredMembers.Own",
         "StoredFormat.cs: nonPublic", "StoredFormat.cs: GetField", "StoredFormat.cs: StoredMembers.Own",
+        "SkippedInitializers.cs: StoredMembers.Own", "RecordFormat.cs: StoredMembers.Own", "BinaryRecords.cs: GetMember",
+        "JsonRecords.cs: GetMember", "JsonRecords.cs: StoredMembers.Own",
         // Whether a grain overrides a protected method.
         "DeclaredContracts.cs: NonPublic",
         // Our own generic methods.

@@ -24,7 +24,7 @@ public sealed class SerializerCallsTests
 
     [Fact]
     public void Only_the_values_of_a_provider_call_the_codec() => PackageLayers.AssertOnly(
-        CallersOf(nameof(ValueCodec), nameof(JsonDefaults)), nameof(ProviderValues));
+        CallersOf(nameof(ValueCodec), nameof(JsonDefaults)), nameof(ProviderValues), nameof(ReadBack));
 
     [Fact]
     public void Only_the_decoder_reads_binary_values()

@@ -38,8 +38,11 @@ public static class StoredValues
     public static async Task HalfCharacters(Facts facts, Cluster cluster)
     {
         var state = cluster.Group.State<Dictionary<string, int>>(facts, "letters");
-        await state.WriteAsync(new() { ["\uD83D"] = 1 });
-        facts.Note("one as a key", (await state.ReadAsync()).Count);
+        await facts.Try("one as a key", async () =>
+        {
+            await state.WriteAsync(new() { ["\uD83D"] = 1 });
+            return (await state.ReadAsync()).Count;
+        });
         await facts.Try("two as keys", async () => await state.WriteAsync(new() { ["\uD83D"] = 1, ["\uD83C"] = 1 }) > 0);
     }
 

@@ -24,7 +24,11 @@ internal sealed class Verdict(ClassPair pair, bool isUndone, ContractSet writer,
         || (pair.ChangesNumber && isUndone && !pair.Next.Except(pair.Former).Single().Type.Contains("Level"));
 
     /// <summary>Undoing these edits moves members, which the manual does not call safe.</summary>
-    private bool MayBreak => MustBreak || (isUndone && pair.Edit is Edit.RenameBesideNew or Edit.PullUp);
+    private bool MayBreak => MustBreak || (isUndone && pair.Edit is Edit.RenameBesideNew or Edit.PullUp) || HindersKeeping;
+
+    /// <summary>Without a mark, a member cannot be removed from immutable items, because saves could not keep its value.</summary>
+    private bool HindersKeeping => (isUndone ? HasOwnMember(pair.Next, pair.Former) : HasOwnMember(pair.Former, pair.Next))
+        && _found.Breaks.TrueForAll(text => text.Contains("changed by copying them"));
 
     /// <param name="wasRefused">True if the reader's type could not hold a value.</param>
     /// <returns>Null if the verdict is right.</returns>

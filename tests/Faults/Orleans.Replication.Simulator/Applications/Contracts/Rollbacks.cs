@@ -66,7 +66,7 @@ internal static class Rollbacks
         await it.RequireRefusalAsync<WithCredit>();
         sim.Warnings = [];
         await it.RunAsync<WithMark>();
-        var warnings = sim.Warnings.Count(text => text.Contains("a later build has removed 'WithMark.Credit'", StringComparison.Ordinal));
+        var warnings = sim.Warnings.Count(text => text.Contains(".Credit'. The records that the later build", StringComparison.Ordinal));
         sim.Require(warnings == 5, $"{warnings} warnings name the member of the five states.");
         await it.RequireCreditsAsync(0, 0, 0, 0, 0);
         await it.RequireRefusalAsync<WithCredit>();

@@ -41,7 +41,7 @@ internal sealed class MemberUndos(SenderCluster cluster, string type)
     public static Task An_edited_dry_run_selects_the_grains(Simulation sim) => RunAsync(sim, Senders.Stored, isBinary: false, async it =>
     {
         var revert = await it.DamageAsync(Good, Blanked, "a", "b b", "c") + " --member Home.Street";
-        var dryRun = (await it.RunAsync($"{revert} --dry-run", 0, "Home.Street: \"High Street\" -> absent")).Output;
+        var dryRun = (await it.RunAsync($"{revert} --dry-run", 0, "Home.Street: \"High Street\" -> null")).Output;
         var edited = string.Join("\r\n", dryRun.Split('\n').Where(line => !line.Contains("sender/c", StringComparison.Ordinal)));
 
         await it.RunAsync($"{revert} --grains {await it.SaveAsync("", Encoding.UTF8)} --yes", 0, "lists no grain");
@@ -123,8 +123,7 @@ internal sealed class MemberUndos(SenderCluster cluster, string type)
         sim.Require(reply.ExitCode == 1 && reply.Says("not exact\tdevice/a") && reply.Says("this build lacks"), $"{reply}");
         await it.RequireActiveAsync();
 
-        // The save drops that member.
-        await it.ActivateAsync();
+        await it.RequireStartAsync(it.Silos[0], it.With(typeof(DeviceBuilds.WithLevel)));
         reply = await it.Terminal.RunAsync(revert);
         sim.Require(reply.IsDone && reply.Says("members of 1 entries"), $"{reply}");
     }

@@ -95,8 +95,7 @@ public sealed class RenamedTypesTests(RenamedTypesTests.Silo silo) : IClassFixtu
         Assert.Contains($"{Here}Jar had this name before", error.Message, StringComparison.Ordinal);
         Assert.IsType<Mug>((await WriteAndReadAsync(new Shelf { Goods = new Mug() })).Goods);
 
-        // Only the former class fits here. The first write of a class is read back, so it must have its own name.
-        await WriteAndReadAsync(new Jar { Label = "jam" });
+        // Only the former class fits here.
         Assert.Equal("jam", (await WriteAndReadAsync(new Jar { Label = "jam" }, (Here + "Jar", Here + "Pot"))).Label);
     }
 
@@ -105,8 +104,6 @@ public sealed class RenamedTypesTests(RenamedTypesTests.Silo silo) : IClassFixtu
     {
         await RecordAsync(Here + nameof(RenamedTypesTests), "Tests.Can");
 
-        // The first write of a class is read back, so it must have its own name.
-        await WriteAndReadAsync(new Shelf { Goods = new Can() });
         var read = await WriteAndReadAsync(new Shelf { Goods = new Can { Grams = 400 } }, (Here + "Can", Here + nameof(RenamedTypesTests)));
 
         Assert.Equal(400, Assert.IsType<Can>(read.Goods).Grams);
@@ -166,7 +163,9 @@ public sealed class RenamedTypesTests(RenamedTypesTests.Silo silo) : IClassFixtu
         return read.State!;
     }
 
+    /// <summary>Its serializer writes the names of another release, which the check of a write could not read.</summary>
     public sealed class Silo() : TestSilos(1, silo => silo
+        .AddRaftReplication(options => options.DecodeEveryWrite = false)
         .AddRaftLogConsistencyProvider(LedgerGrain.ProviderName)
         .AddRaftTransactionalStateStorageAsDefault()
         .AddRaftFormerTypeName(NamedCan, typeof(Can))

@@ -21,6 +21,7 @@ public sealed class QuorumLossTests : IAsyncLifetime
         _silo = TestSilo.CreateAlone(silo => silo.AddRaftReplication(options =>
         {
             options.DataDirectory = _folder.Sub("silo0");
+            options.RefuseBreakingChanges = false;      // otherwise a new build waits for a leader
             options.CatchUpTimeout = TimeSpan.FromMilliseconds(100);
             options.ProposalTimeout = ProposalTimeout;
             options.ReadTimeout = TimeSpan.FromMilliseconds(500);
