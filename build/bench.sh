@@ -38,6 +38,7 @@
 #   build/bench.sh start [--rounds N]                     the first answer of a single silo, from the start of its process, beside plain Orleans
 #   build/bench.sh state-sizes                            a small operation on states of 1 KiB, 64 KiB and 1 MiB
 #   build/bench.sh json                                   the decoding of an order as JSON, with each kind of correction, beside plain Orleans
+#   build/bench.sh checks                                 the encoding of an order with its check, if its class is proven and if it is compared
 #   build/bench.sh growth [SIZES...] [--states N...] [--only collections|states]
 #                                                         time and logged bytes of each operation of a collection at 10,000, 100,000 and 1,000,000 items, and of a
 #                                                         queue that as many items have passed through; then writes, reads and the memory of a silo with 200,000 and
@@ -78,7 +79,7 @@ root="$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)"
 project="$root/tests/Orleans.Replication.Benchmarks"
 command=storage
 case "${1:-}" in
-  storage | hot | against | shards | kommander | day | clustering | recovery | restart | start | state-sizes | growth | indexes | churn | reads | calls | leases | directory | streams | dashboard | write-cost | overload | groups | data | points | transports | frames | json) command="$1"; shift ;;
+  storage | hot | against | shards | kommander | day | clustering | recovery | restart | start | state-sizes | growth | indexes | churn | reads | calls | leases | directory | streams | dashboard | write-cost | overload | groups | data | points | transports | frames | json | checks) command="$1"; shift ;;
 esac
 
 # use_shop FOLDER: builds the application of 'day'.

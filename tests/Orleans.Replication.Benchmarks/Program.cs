@@ -31,6 +31,7 @@ return await new RootCommand("Measures Orleans.Replication.")
     new FramesCommand(),
     new StateSizesCommand(),
     new JsonCommand(),
+    new ChecksCommand(),
     new ServeSiloCommand(),
     new RecoveryCommand(),
     new RestartCommand(),

@@ -55,12 +55,13 @@ internal sealed class JsonCommand : Command
         return Math.Round(ratios.Skip(Rounds).Median(), 2);
     }
 
-    private static TimeSpan TimeOf(Action read)
+    /// <summary>Repeats an action for one round, and returns its mean time.</summary>
+    public static TimeSpan TimeOf(Action action)
     {
         var start = Stopwatch.GetTimestamp();
         var count = 0;
         for (; Stopwatch.GetElapsedTime(start) < Round; count++)
-            read();
+            action();
         return Stopwatch.GetElapsedTime(start) / count;
     }
 
