@@ -175,7 +175,9 @@ refuse_a_breaking_build() {
   cp CartGrain.cs "$work"
   sed -i 's/List<string> Items/List<Guid> Items/; s/Items.Add(item)/Items.Add(Guid.NewGuid())/; s/Items.ToArray()/Items.Select(id => $"{id}").ToArray()/' CartGrain.cs
   refuse "contract/" dotnet test --project Tests --filter-class StateContractTests
-  refuse "contract/" timeout 120 "${production[@]}"
+  # A Debug build counts as development, where a break only warns.
+  expect "" dotnet build Shop.csproj --configuration Release
+  refuse "This silo does not start" timeout 120 "${production[@]/Debug/Release}"
   cp "$work/CartGrain.cs" .
 }
 
