@@ -74,7 +74,8 @@ internal sealed class KeptMembers
             if (!_lineage.Rules.AcceptsLoss && succession.FindDoubt() is { } member)
             {
                 throw _lineage.Rules.Refuse(
-                    $"The item with '{member}' was replaced, and nothing shows whether a new item is a changed copy of it.");
+                    $"The item with '{member}' was replaced, and nothing shows whether a new item is a changed copy of it. On a replicated "
+                    + "state or dictionary, use an operation or UpdateAsync, which can follow each object.");
             }
 
             foreach (var (node, predecessor) in succession.Predecessors)

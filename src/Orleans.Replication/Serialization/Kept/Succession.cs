@@ -17,6 +17,10 @@ internal sealed class Succession
     /// <summary>The former objects that may have been replaced by a changed copy.</summary>
     private readonly List<RecordNode> _doubts = [];
 
+    /// <summary>The former object with the same content, for each new one. Empty unless the value shares no object with the record.</summary>
+    private readonly Dictionary<RecordNode, RecordNode> _twins = [];
+    private readonly HashSet<RecordNode> _twinned = [];
+
     /// <param name="findFormer">Returns the node that an object had in the former record, or before a save removed it.</param>
     /// <param name="isDecoded">True for a text or an object that was read from a record, and not made by the application.</param>
     public Succession(RecordNode formerState, RecordNode state, Func<object, RecordNode?> findFormer, Func<object, bool> isDecoded)
@@ -31,6 +35,8 @@ internal sealed class Succession
         }
 
         PairCopies(objects, FindParts(isDecoded));
+        if (_predecessors.Count == 0)
+            FindTwins(objects);
         if (state.Value is not null && formerState.Value is not null && state.Class == formerState.Class)
             Pair(state, formerState);
         Visit(state, atPlace: null);
@@ -75,11 +81,24 @@ internal sealed class Succession
     /// <summary>The member that probably identifies an item: <c>Id</c>, or else the first one. Null if it is blank.</summary>
     private static (Type Class, string Member, ulong Digest)? KeyOf(RecordNode item)
     {
-        var name = item.Members?.Keys.FirstOrDefault(IsId) ?? item.Members?.Keys.FirstOrDefault();
+        var name = item.Members?.Keys.FirstOrDefault(IsOwnId) ?? item.Members?.Keys.FirstOrDefault();
         return name is null || DigestOf(item, name) == 0 ? null : (item.Class!.Type, name, DigestOf(item, name));
     }
 
-    private static bool IsId(string member) => member.TrimStart('_').Equals("Id", StringComparison.OrdinalIgnoreCase);
+    private static bool IsOwnId(string member) => member.TrimStart('_').Equals("Id", StringComparison.OrdinalIgnoreCase);
+
+    /// <summary>A first member such as <c>ProductId</c> counts too.</summary>
+    private static bool IsId(string member) => IsOwnId(member) || member.EndsWith("Id", StringComparison.Ordinal);
+
+    /// <summary>Returns each node whose key no other one has.</summary>
+    private static Dictionary<TKey, RecordNode> IndexUnique<TKey>(IEnumerable<(TKey Key, RecordNode Node)> nodes)
+        where TKey : notnull =>
+        nodes.GroupBy(one => one.Key, one => one.Node).Where(same => same.Count() == 1).ToDictionary(same => same.Key, same => same.First());
+
+    private static IEnumerable<(string Member, ulong Digest)> ValuesOf(RecordNode item) =>
+        from member in item.Members?.AsEnumerable() ?? []
+        where member.Value.Node.Digest != 0
+        select (member.Key, member.Value.Node.Digest);
 
     /// <summary>Returns the index of each item whose key no other item has.</summary>
     private static Dictionary<(Type Class, string Member, ulong Digest), int> IndexKeys(List<RecordNode> items) =>
@@ -150,16 +169,48 @@ internal sealed class Succession
         }
     }
 
+    /// <summary>A value that was decoded anew, as for <c>WriteAsync</c>, shows only by its content that an object has moved.</summary>
+    private void FindTwins(List<RecordNode> objects)
+    {
+        var former = IndexContents(_former);
+        foreach (var (content, node) in IndexContents(objects))
+        {
+            if (!former.TryGetValue(content, out var twin))
+                continue;
+            _twins[node] = twin;
+            _twinned.Add(twin);
+        }
+
+        static Dictionary<(StoredClass? Class, ulong Digest), RecordNode> IndexContents(List<RecordNode> nodes) =>
+            IndexUnique(nodes.Where(node => node is { Members: not null, Digest: not 0 }).Select(node => ((node.Class, node.Digest), node)));
+    }
+
+    /// <summary>Returns the predecessor of a new object that no other rule has paired; null if it has none, or if that is in doubt.</summary>
+    private RecordNode? FindPredecessor(RecordNode node, RecordNode? atPlace)
+    {
+        var twin = _twins.GetValueOrDefault(node) is { } same && IsLeft(same) ? same : null;
+        if (atPlace is null || !TakesPlaceOf(node, atPlace))
+            return twin;
+        if (twin == atPlace || (twin is null && !_twinned.Contains(atPlace)))
+            return atPlace;
+
+        // Either objects have moved, or each was changed in its place to what another one was.
+        _doubts.AddRange(twin is null ? [atPlace] : [atPlace, twin]);
+        return null;
+    }
+
     /// <param name="atPlace">What the predecessor of the owner had in this member, or under this key.</param>
     private void Visit(RecordNode node, RecordNode? atPlace)
     {
         RuntimeHelpers.EnsureSufficientExecutionStack();
-        var inherits = IsNew(node) && atPlace is not null && TakesPlaceOf(node, atPlace);
-        if (inherits)
-            Pair(node, atPlace!);
-        if (!_visited.Add(node) && !inherits)
+        var found = IsNew(node) ? FindPredecessor(node, atPlace) : null;
+        if (found is not null)
+            Pair(node, found);
+        if (!_visited.Add(node) && found is null)
             return;
         var former = _predecessors.GetValueOrDefault(node);
+        if (node.Entries is not null && former?.Entries is not null)
+            PairValues(node.Entries, former.Entries);
         foreach (var (name, field) in node.Members?.AsEnumerable() ?? [])
             Visit(field.Node, former?.Members?.GetValueOrDefault(name)?.Node);
         foreach (var (key, value) in node.Entries?.AsEnumerable() ?? [])
@@ -175,6 +226,21 @@ internal sealed class Succession
         former.Value is not null && node.Class == former.Class
         && (IsLeft(former) || former.Uses > 1 || (CountMembers(node, former) is var (all, equal) && 2 * equal >= all));
 
+    /// <summary>A changed copy may stand under another key. Its own id shows that, unless other values have it too.</summary>
+    private void PairValues(Dictionary<object, RecordNode> entries, Dictionary<object, RecordNode> formerEntries)
+    {
+        List<RecordNode> values = [.. entries.Values];
+        List<RecordNode> former = [.. formerEntries.Values];
+        if (!values.Exists(IsNew) || !former.Exists(IsLeft))
+            return;
+        var keys = IndexKeys(values);
+        foreach (var (key, formerAt) in IndexKeys(former))
+        {
+            if (IsOwnId(key.Member) && keys.TryGetValue(key, out var at) && IsNew(values[at]) && IsLeft(former[formerAt]))
+                Pair(values[at], former[formerAt]);
+        }
+    }
+
     private void PairItems(RecordNode list, RecordNode formerList)
     {
         var items = list.Items!;
@@ -186,11 +252,12 @@ internal sealed class Succession
         PairEqualItems(items, former);
 
         var keys = IndexKeys(items);
+        var owners = IndexUnique(from item in former.Where(IsLeft) from value in ValuesOf(item) select (value, item));
         foreach (var (key, formerAt) in IndexKeys(former))
         {
             if (!keys.TryGetValue(key, out var at) || !IsNew(items[at]) || !IsLeft(former[formerAt]))
                 continue;
-            if (at == formerAt || IsId(key.Member))
+            if (IsId(key.Member) || (at == formerAt && !MayBeRank(items[at], key.Member, former[formerAt])))
                 Pair(items[at], former[formerAt]);
             else
                 _doubts.Add(former[formerAt]);
@@ -205,6 +272,10 @@ internal sealed class Succession
             else if ((isRebuilt || item.Class.IsChangedByCopy) && !HaveOtherIds(item, replaced) && MayBeCopy(item, replaced))
                 _doubts.Add(replaced);
         }
+
+        // A first number may only count the items. Then another member has the value of another replaced item.
+        bool MayBeRank(RecordNode item, string first, RecordNode replaced) => item.Members![first].Node.Value is not (string or Guid)
+            && ValuesOf(item).Any(value => owners.GetValueOrDefault(value, replaced) != replaced);
 
         static bool HaveOtherIds(RecordNode one, RecordNode other) => KeyOf(one) is { } key && IsId(key.Member) && key != KeyOf(other);
     }

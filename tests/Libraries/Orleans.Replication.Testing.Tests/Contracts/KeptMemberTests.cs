@@ -79,6 +79,54 @@ public sealed class KeptMemberTests(RunningBuilds builds) : IClassFixture<Runnin
         Assert.Equal(500, order.Credit);
     }
 
+    [Theory]
+    [MemberData(nameof(Formats))]
+    public async Task A_rank_does_not_identify_an_item(string format)
+    {
+        var stored = new After { Ranks = [new(1, 101, 10), new(2, 102, 20), new(3, 103, 30)] };
+
+        await Assert.ThrowsAsync<ArgumentException>(() => SaveAsync(
+            format, stored, order => order.Ranks = [.. order.Ranks.Skip(1).Select((one, at) => one with { Rank = at + 1 })]));
+        var order = await SaveAsync(format, stored, order => order.Ranks[1] = order.Ranks[1] with { Player = 101 });
+        Assert.Equal([10, 20, 30], order.Ranks.Select(one => one.Prize));
+    }
+
+    [Theory]
+    [MemberData(nameof(Formats))]
+    public async Task In_a_dictionary_a_value_follows_the_id_of_its_copy(string format)
+    {
+        var stored = new After { Slots = { [1] = new(7, 1, 70), [2] = new(8, 2, 80), [3] = new(9, 3, 90) } };
+
+        var order = await SaveAsync(format, stored, order => order.Slots = new()
+        {
+            [1] = order.Slots[2] with { Count = 5 },
+            [2] = order.Slots[1] with { Count = 5 },
+            [4] = order.Slots[3] with { Count = 5 },
+        });
+
+        Assert.Equal([80, 70, 90], order.Slots.Values.Select(one => one.Weight));
+    }
+
+    [Theory]
+    [MemberData(nameof(Formats))]
+    public async Task A_write_of_other_objects_finds_a_move_by_its_content_and_refuses_a_swap(string format)
+    {
+        var order = await ReplaceAsync(order =>
+        {
+            order.ByName["moved"] = order.Lines[0];
+            order.Lines[0] = order.Current!;
+            order.Current = new() { Sku = "x" };
+            order.ByName["k"].Count++;
+        });
+
+        Assert.Equal((10, 50, 0), (order.ByName["moved"].Discount, order.ByName["k"].Discount, order.Current!.Discount));
+        Assert.Equal([40, 20, 30], order.Lines.Select(line => line.Discount));
+        await Assert.ThrowsAsync<ArgumentException>(
+            () => ReplaceAsync(order => (order.Current, order.ByName["k"]) = (order.ByName["k"], order.Current!)));
+
+        Task<After> ReplaceAsync(Action<Before> edit) => builds.ReplaceAsync(format, Order(), HistoryOf(format), edit);
+    }
+
     [Fact]
     public async Task A_text_that_other_members_share_does_not_prove_a_copy()
     {
@@ -275,6 +323,10 @@ internal static class KeptClasses
         [Id(10)] public (int Number, BeforeLine? Line) Pair { get; set; }
 
         [Id(11)] public int Price { get; set; }
+
+        [Id(13)] public List<BeforeRank> Ranks { get; set; } = [];
+
+        [Id(14)] public Dictionary<int, BeforeSlot> Slots { get; set; } = [];
     }
 
     [GenerateSerializer]
@@ -305,6 +357,10 @@ internal static class KeptClasses
         [Id(11)] public int Price { get; set; }
 
         [Id(12), FilledFrom(nameof(Price))] public decimal? ExactPrice { get; set; }
+
+        [Id(13)] public List<AfterRank> Ranks { get; set; } = [];
+
+        [Id(14)] public Dictionary<int, AfterSlot> Slots { get; set; } = [];
 
         [Id(30)] public int Credit { get; set; }
 
@@ -338,6 +394,18 @@ internal static class KeptClasses
 
     [GenerateSerializer]
     internal sealed record AfterEntry(string Text, int Amount, int Fee);
+
+    [GenerateSerializer]
+    internal sealed record BeforeRank(int Rank, int Player);
+
+    [GenerateSerializer]
+    internal sealed record AfterRank(int Rank, int Player, int Prize);
+
+    [GenerateSerializer]
+    internal sealed record BeforeSlot(int Id, int Count);
+
+    [GenerateSerializer]
+    internal sealed record AfterSlot(int Id, int Count, int Weight);
 
     [GenerateSerializer]
     internal abstract class BeforePayment;

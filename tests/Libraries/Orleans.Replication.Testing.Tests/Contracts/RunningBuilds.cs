@@ -109,6 +109,22 @@ public sealed class RunningBuilds : IDisposable, INoteStore, ILogger
         return (await own.ReadAsync<TStored>(Rename<TFormer, TStored>(format, record), state))!;
     }
 
+    /// <summary>Like <see cref="RollBackAsync{TStored, TFormer}"/>, for a write that shares no object with the stored record.</summary>
+    internal async Task<TStored> ReplaceAsync<TStored, TFormer>(string format, TStored value, MemberHistory history, Action<TFormer> edit)
+    {
+        var state = (GrainId.Create(typeof(TStored).DeclaringType!.Name, "1"), "state");
+        var own = ValuesOf(format, typeof(TStored));
+        var former = ValuesOf(format, typeof(TFormer));
+        var keeper = KeeperOf(format, typeof(TFormer), new FixedRules(history, acceptsLoss: false));
+        var record = Rename<TStored, TFormer>(format, await own.WriteAsync(value, "The state", header: default, state, default));
+        var kept = await keeper.FindAsync(record, await former.ReadAsync<TFormer>(record, state), state, default);
+        var changed = (await former.ReadAsync<TFormer>(record, state))!;
+        edit(changed);
+        var written = await former.WriteAsync(changed, "The state", header: default, state, default);
+        (record, _) = await keeper.AddToAsync(written, start: 0, changed, kept!);
+        return (await own.ReadAsync<TStored>(Rename<TFormer, TStored>(format, record), state))!;
+    }
+
     /// <summary>Reads a record of the same build. It fails if the rules are needed.</summary>
     internal async Task<KeptMembers?> FindKeptAsync<T>(string format, T value)
     {
