@@ -128,8 +128,8 @@ internal static class ContractRules
 
     /// <summary>The break of a new state that has the class of a vanished one.</summary>
     public static string DescribeRename(StateAddress former) =>
-        $"It looks like {former} with a new name or provider, and its grains would start empty. Keep the former names, for example "
-        + $"with [GrainType(\"{former.GrainType}\")].";
+        $"It looks like {former} with a new name or provider, and its grains would start empty. Keep the provider, the state name "
+        + $"\"{former.StateName}\", and the grain type, for example with [GrainType(\"{former.GrainType}\")].";
 
     /// <summary>Describes each provider whose states no contract can check.</summary>
     public static IEnumerable<string> FindUnchecked(IEnumerable<DeclaredContract> states) =>

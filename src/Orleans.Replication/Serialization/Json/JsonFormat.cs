@@ -66,7 +66,8 @@ internal sealed class JsonFormat : StoredFormat
             return $"Give it {remedy}. If it need not be stored, mark it [JsonIgnore].";
         }
 
-        return "Remove its initial value, and set that value when you create the state. An object needs a constructor that JSON can call."
+        return "If it has an initial value, remove that, and set it when you create the state. Otherwise JSON may not know its type: "
+            + "store an array, a List, a Dictionary, or a class with a constructor that JSON can call."
             + (_own is null ? "" : " With your own resolver, a stack must be a list.");
     }
 

@@ -52,7 +52,7 @@ internal sealed class BinaryFormat(ICodecProvider codecs) : StoredFormat
     private static bool StoresEachId(Type level) =>
         level.IsDefined(typeof(GenerateSerializerAttribute), inherit: false) && !level.IsDefined(typeof(OmitDefaultMemberValuesAttribute));
 
-    /// <summary>True if any caller can set the member, so that it looks stored. Other fields without an id may be caches.</summary>
+    /// <summary>True for a public member that holds a value, so that it looks stored. Other fields without an id may be caches.</summary>
     private static bool IsPublicValue(MemberInfo member) =>
-        member is FieldInfo { IsPublic: true, IsInitOnly: false } or PropertyInfo { SetMethod.IsPublic: true } && FieldOf(member) is not null;
+        member is FieldInfo { IsPublic: true, IsInitOnly: false } or PropertyInfo { GetMethod.IsPublic: true } && FieldOf(member) is not null;
 }

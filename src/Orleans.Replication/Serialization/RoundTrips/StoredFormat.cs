@@ -43,6 +43,9 @@ internal abstract class StoredFormat
     /// <summary>The types of .NET and of Orleans that only hold other values in their fields.</summary>
     private static readonly Type[] Holders = [typeof(KeyValuePair<,>), typeof(ImmutableArray<>), typeof(Immutable<>)];
 
+    /// <summary>The properties of types such as <c>Memory</c> and <c>PriorityQueue</c> that a lost content changes.</summary>
+    private static readonly string[] Signs = ["Count", "Length"];
+
     /// <summary>It grows only with the classes of the program.</summary>
     private readonly ConcurrentDictionary<Type, ValueShape> _shapes = [];
 
@@ -120,6 +123,12 @@ internal abstract class StoredFormat
         if (hasItems)
             return [];
         var isHolder = type.IsGenericType && (type.IsAssignableTo(typeof(ITuple)) || Holders.Contains(type.GetGenericTypeDefinition()));
-        return isHolder ? [.. type.GetFields(StoredMembers.Own)] : null;
+        var fields = type.GetFields(StoredMembers.Own);
+        if (isHolder || (type.IsValueType && Array.TrueForAll(fields, field => field.FieldType.IsPrimitive)))
+            return [.. fields];
+
+        // The inside of any other type is unknown. But its size shows a serializer that has stored none of it.
+        MemberInfo[] signs = [.. type.GetProperties().Where(property => Signs.Contains(property.Name))];
+        return signs.Length > 0 ? signs : null;
     }
 }

@@ -50,13 +50,19 @@ internal sealed partial class WriteChecks(bool isOn, ICodecProvider codecs, Time
 /// <summary>The refusals of a value that its serializer writes, but does not give back.</summary>
 internal static class RefusedWrite
 {
+    /// <summary>The error of a serializer must not show values, so it rarely shows its cause.</summary>
+    public const string JsonCauses = "JSON cannot read a dictionary whose keys are objects or tuples, an ImmutableDictionary, a collection "
+        + "expression in a member or getter of an interface type, or the keys $type and $ref. Store a List, or a Dictionary with texts or "
+        + "numbers as keys, and mark a computed getter [JsonIgnore]. A constructor needs parameters with the names of its members.";
+
     /// <remarks>It has no inner exception, because Orleans cannot send those of all serializers to a caller.</remarks>
-    public static ArgumentException Unreadable(string subject, Exception error) =>
-        new($"{subject} could not be read again, so nothing was written. The serializer reports: {MessagesOf(error)}");
+    public static ArgumentException Unreadable(string subject, Exception error, string causes = "") => new(
+        $"{subject} could not be read again, so nothing was written. The serializer reports: "
+        + $"{string.Join(' ', MessagesOf(error).Distinct())} {causes}".TrimEnd());
 
     public static ArgumentException Changed(string subject, ValueDifference difference) =>
         new($"{subject} would not come back as it is, so nothing was written. {difference}");
 
-    private static string MessagesOf(Exception error) =>
-        error.InnerException is { } inner ? $"{error.Message} {MessagesOf(inner)}" : error.Message;
+    private static IEnumerable<string> MessagesOf(Exception error) =>
+        error.InnerException is { } inner ? MessagesOf(inner).Prepend(error.Message) : [error.Message];
 }

@@ -77,6 +77,9 @@ internal sealed class ReadBack(
 
     private static string SubjectOf<T>(T value, string kind) => $"{kind} ({WriteChecks.ClassOf(value)})";
 
+    private ArgumentException Unreadable<T>(T value, string kind, Exception error) =>
+        RefusedWrite.Unreadable(SubjectOf(value, kind), error, json is null ? "" : RefusedWrite.JsonCauses);
+
     private bool IsDoubtful<T>(T value, WrittenValue written) =>
         written.IsSuspect || (checks is { IsOn: true } && RoundTrips?.IsProven(value, written.Bytes.Length) != true);
 
@@ -107,7 +110,7 @@ internal sealed class ReadBack(
         }
         catch (Exception error) when (error is not OutOfMemoryException)
         {
-            throw RefusedWrite.Unreadable(SubjectOf(value, kind), error);
+            throw Unreadable(value, kind, error);
         }
     }
 
@@ -118,6 +121,6 @@ internal sealed class ReadBack(
     private void RefuseUnreadable<T>(T value, WrittenValue written, string kind, Exception error)
     {
         if (error is not JsonSerializationException || written.IsSuspect || renamed?.HasFormerName(written.Bytes.Span) != true)
-            throw RefusedWrite.Unreadable(SubjectOf(value, kind), error);
+            throw Unreadable(value, kind, error);
     }
 }

@@ -1,6 +1,7 @@
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Hosting;
 using Orleans.Replication.Providers.Transactions;
+using Orleans.Replication.Serialization.Json;
 using Orleans.Replication.Serialization.TypeNames;
 using Orleans.Replication.Tests.Providers.Journals;
 using Orleans.Replication.Tests.Silos;
@@ -163,9 +164,7 @@ public sealed class RenamedTypesTests(RenamedTypesTests.Silo silo) : IClassFixtu
         return read.State!;
     }
 
-    /// <summary>Its serializer writes the names of another release, which the check of a write could not read.</summary>
     public sealed class Silo() : TestSilos(1, silo => silo
-        .AddRaftReplication(options => options.DecodeEveryWrite = false)
         .AddRaftLogConsistencyProvider(LedgerGrain.ProviderName)
         .AddRaftTransactionalStateStorageAsDefault()
         .AddRaftFormerTypeName(NamedCan, typeof(Can))
@@ -185,7 +184,10 @@ public sealed class RenamedTypesTests(RenamedTypesTests.Silo silo) : IClassFixtu
         public BinaryData Serialize<T>(T? input) => new(
             Names.Aggregate(_default.Serialize(input).ToString(), (text, name) => text.Replace(name.Now, name.Then, StringComparison.Ordinal)));
 
-        public T? Deserialize<T>(BinaryData input) => _default.Deserialize<T>(input);
+        /// <summary>The other release checks its own write, and knows its own names.</summary>
+        public T? Deserialize<T>(BinaryData input) => _default.Deserialize<T>(JsonWatch.IsChecking
+            ? new(Names.Aggregate(input.ToString(), (text, name) => text.Replace(name.Then, name.Now, StringComparison.Ordinal)))
+            : input);
     }
 }
 

@@ -19,6 +19,7 @@ using Orleans.Runtime;
 using Orleans.Serialization;
 using Orleans.Serialization.Serializers;
 using Orleans.Storage;
+using JsonElement = System.Text.Json.JsonElement;
 
 namespace Orleans.Replication.Tests.Groups.Values;
 
@@ -96,6 +97,24 @@ public sealed partial class RoundTripTests : IDisposable
         await AssertRefusedAsync(Json, new Box<List<IGrain?>>([null]), "could not be read again");
         await AssertRefusedAsync(Json, new Stamped(), "Stamped.Created would be read with another value. Give it an [Id]");
     }
+
+    [Fact]
+    public async Task JSON_refuses_a_type_of_the_framework_whose_content_it_drops()
+    {
+        const string Reason = "Value would be read with another value";
+        byte[] bytes = [1, 2];
+
+        await AssertRefusedAsync(Json, new Box<ReadOnlyMemory<byte>>(bytes), Reason);
+        await AssertRefusedAsync(Json, new Box<Memory<float>>(new float[1]), Reason);
+        await AssertRefusedAsync(Json, new Box<PriorityQueue<int, int>>(new([(1, 1)])), Reason);
+        await AssertRefusedAsync(Json, new Box<JsonElement>(JsonElement.Parse("[1]")), "nothing was written");
+        await AssertRefusedAsync(Json, new Box<Dictionary<(int, int), int>>(new() { [(1, 2)] = 3 }), "whose keys are objects or tuples");
+        Assert.Equal(bytes, (await WriteAsync(Services, Binary, new Box<ReadOnlyMemory<byte>>(bytes))).Value.ToArray());
+    }
+
+    [Fact]
+    public async Task A_binary_record_cannot_lose_a_property_without_a_public_setter() =>
+        await AssertRefusedAsync(Binary, new Tagged(1), "Tagged.Tags would be read with another value. Give it an [Id]");
 
     [Fact]
     public async Task Each_kind_of_binary_data_refuses_a_public_property_without_an_id()
@@ -256,6 +275,14 @@ public sealed partial class RoundTripTests : IDisposable
 
     [GenerateSerializer]
     internal sealed record Box<T>(T Value);
+
+    [GenerateSerializer]
+    internal sealed partial record Tagged(int Number);
+
+    internal sealed partial record Tagged
+    {
+        public List<string> Tags { get; } = [];
+    }
 
     [GenerateSerializer]
     internal sealed class Address
