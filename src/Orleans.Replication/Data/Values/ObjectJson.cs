@@ -97,6 +97,9 @@ internal sealed class ObjectJson(JsonSerializerSettings orleans)
             var contract = base.CreateObjectContract(objectType);
             if (view == JsonView.Stored && !objectType.IsAbstract && StoredMembers.Of(objectType) is { All: [_, ..] })
                 contract.DefaultCreator ??= () => RuntimeHelpers.GetUninitializedObject(objectType);
+
+            // An import may bring the record of a provider with JSON.
+            ExactMark.Skip(contract);
             return contract;
         }
 

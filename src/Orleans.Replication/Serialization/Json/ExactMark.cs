@@ -34,6 +34,9 @@ internal sealed class ExactMark : IValueProvider
     /// <summary>Lets a class read the mark. An earlier build of any class may have needed it.</summary>
     public static void Accept(JsonObjectContract contract) => Add(contract, isNeeded: null);
 
+    /// <summary>Lets a reader that refuses unknown names skip the mark. Its contract never writes it.</summary>
+    public static void Skip(JsonObjectContract contract) => Add(contract, isNeeded: static _ => false);
+
     /// <summary>Lets the objects of a class write the mark where they need it.</summary>
     /// <returns>False if they never need it.</returns>
     public static bool Write(JsonObjectContract contract, JsonProbe probe)

@@ -8,6 +8,7 @@ using Newtonsoft.Json;
 using Newtonsoft.Json.Serialization;
 using Orleans.Configuration;
 using Orleans.Hosting;
+using Orleans.Replication.Data;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Providers.Streams.Logs;
@@ -192,6 +193,20 @@ public sealed partial class RoundTripTests : IDisposable
         Services.GetRequiredService<JsonForms>().Rise();
         Assert.Equal([2, 1], (await WriteAsync(Services, Json, stack)).Value);
         await AssertRefusedAsync(Json, new Stamped(), "Stamped.Created");
+    }
+
+    [Fact]
+    public void A_marked_record_can_be_imported_as_a_binary_value()
+    {
+        Services.GetRequiredService<JsonForms>().Rise();
+        var values = ValuesOf(Services, Json);
+        var record = values.BytesOf(new Address { Street = null });
+        var binary = new ObjectJson(values.JsonSettings!);
+
+        var (read, view) = binary.Read<Address>(record.Span);
+
+        Assert.True(ExactMark.IsIn(record.Span));
+        Assert.False(ExactMark.IsIn(binary.Write(read, view)));
     }
 
     [Fact]
