@@ -174,7 +174,7 @@ public sealed class CatalogTests
 
     [Fact]
     [Trait("Takes", "long")]
-    public async Task A_changed_attribute_stops_the_silo_and_a_renamed_state_is_an_alarm()
+    public async Task A_changed_attribute_or_name_stops_the_silo_and_an_accepted_name_is_an_alarm()
     {
         await using var silos = new CatalogSilos { GrainClass = typeof(CartGrain<>) };
         await silos.RestartAsync();
@@ -183,6 +183,9 @@ public sealed class CatalogTests
         silos.GrainClass = typeof(CartInOtherGroup<>);
         Assert.Contains("in 'states/default', but this silo looks for it in 'states/a'", await silos.RefusalAsync(), StringComparison.Ordinal);
         silos.GrainClass = typeof(CartWithOtherName<>);
+        var refusal = await silos.RefusalAsync();
+        Assert.Contains("its grains would start empty", refusal, StringComparison.Ordinal);
+        silos.Options = options => options.CatalogChanges.Add(refusal[refusal.LastIndexOf("contract/", StringComparison.Ordinal)..^1]);
         await silos.RestartAsync();
 
         await Wait.UntilAsync("the alarm is raised", async () => (await HealthAsync(silos.Services)).Status == HealthStatus.Degraded);
