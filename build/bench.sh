@@ -85,7 +85,7 @@ esac
 # use_shop FOLDER: builds the application of 'day'.
 use_shop() {
   dotnet build "$1" -c Release -v q --nologo >&2
-  arguments=(--work "$root/artifacts/$command" --shop "$1/bin/Release/net10.0/Orleans.Replication.Benchmarks.Shop.dll")
+  arguments=(--work "$root/artifacts/$command" --shop "$1/bin/Release/net11.0/Orleans.Replication.Benchmarks.Shop.dll")
 }
 
 arguments=()
@@ -109,14 +109,14 @@ case "$command" in
     else
       other="$other/tests/Orleans.Replication.Benchmarks"
       dotnet build "$other" -c Release -v q --nologo -p:RunAnalyzers=false >&2
-      arguments=(--work "$root/artifacts/against" --against "$other/bin/Release/net10.0/Orleans.Replication.Benchmarks.dll")
+      arguments=(--work "$root/artifacts/against" --against "$other/bin/Release/net11.0/Orleans.Replication.Benchmarks.dll")
       command=storage
       case "${1:-}" in data | indexes) command="$1"; shift ;; esac
     fi
     ;;
   kommander)
     dotnet build "$project/Kommander" -c Release -v q --nologo >&2
-    arguments=(--work "$root/artifacts/kommander" --callers 16 64 256 --kommander "$project/Kommander/bin/Release/net10.0/Orleans.Replication.Benchmarks.Kommander.dll")
+    arguments=(--work "$root/artifacts/kommander" --callers 16 64 256 --kommander "$project/Kommander/bin/Release/net11.0/Orleans.Replication.Benchmarks.Kommander.dll")
     command=storage
     ;;
   transports)

@@ -108,7 +108,7 @@ run_program() {
   local limit=()
   command -v timeout > /dev/null && limit=(timeout --kill-after 10 300)
   # A Release build founds no cluster by itself. This is the changelog's step for data that does not matter.
-  cd "$1" && Orleans__Replication__RequireExistingCluster=false ${limit[@]+"${limit[@]}"} dotnet "bin/Release/net10.0/$2.dll"
+  cd "$1" && Orleans__Replication__RequireExistingCluster=false ${limit[@]+"${limit[@]}"} dotnet "bin/Release/net11.0/$2.dll"
 }
 
 # As a user upgrades the project: only the versions of the packages change.
@@ -126,7 +126,7 @@ test_template() {
 compile_manual() {
   local name=Orleans.Replication.Docs.Tests
   unpack "$work/manual" && dotnet build "tests/Manual/$name" --configuration Release --verbosity quiet || return
-  MANUAL_ROOT="$work/manual" dotnet "tests/Manual/$name/bin/Release/net10.0/$name.dll" -noColor -class "$name.SampleTests"
+  MANUAL_ROOT="$work/manual" dotnet "tests/Manual/$name/bin/Release/net11.0/$name.dll" -noColor -class "$name.SampleTests"
 }
 
 # run_behaviours SIDE: the commit of the release, or "checkout".
@@ -172,8 +172,8 @@ compare_behaviours() {
 compare_with_stored() {
   local name=Orleans.Replication.Behaviours
   dotnet build "tests/Releases/$name" --configuration Release --verbosity quiet --no-restore --no-dependencies || return
-  TMPDIR="$work" dotnet "tests/Releases/$name/bin/Release/net10.0/$name.dll" \
-    src/Orleans.Replication.Cli/bin/Release/net10.0/orleans-replication.dll > "$work/facts" 2> "$work/facts.log"
+  TMPDIR="$work" dotnet "tests/Releases/$name/bin/Release/net11.0/$name.dll" \
+    src/Orleans.Replication.Cli/bin/Release/net11.0/orleans-replication.dll > "$work/facts" 2> "$work/facts.log"
   [ $? -le 1 ] || { tail -n 40 "$work/facts.log"; return 1; }
   build/compat/compare-behaviours.sh "build/compat/$last.output" "$work/facts" "build/compat/$last.behaviours" "$last_version" && return
   grep -A 5 ' has failed: ' "$work/facts.log" | head -n 60

@@ -14,7 +14,7 @@ output="$(dotnet build "$project" --configuration Release --verbosity quiet 2>&1
 # Coverlet rewrites the assembly, so it gets a copy.
 copy="$(mktemp -d)"
 trap 'rm -rf "$copy"' EXIT
-cp -R "$project/bin/Release/net10.0/." "$copy"
+cp -R "$project/bin/Release/net11.0/." "$copy"
 simulator="$copy/Orleans.Replication.Simulator.dll"
 rm -f artifacts/coverage.info
 status=0

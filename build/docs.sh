@@ -23,8 +23,8 @@ input=artifacts/site-input
 rm -rf "$input" artifacts/site
 mkdir -p "$input"/{assemblies,references}
 cp -R docs/. "$input"
-cp "$project"/bin/Release/net10.0/*.dll "$input/references"
-for comments in "$project"/bin/Release/net10.0/Orleans.Replication*.xml; do
+cp "$project"/bin/Release/net11.0/*.dll "$input/references"
+for comments in "$project"/bin/Release/net11.0/Orleans.Replication*.xml; do
   name="$(basename "$comments" .xml)"
   [ ! -d "src/$name" ] || cp "$comments" "${comments%.xml}.dll" "$input/assemblies"
 done

@@ -193,7 +193,7 @@ generate_openapi() {
   [ ! -e data ] || fail "the build has created a data folder"
 }
 
-production=(dotnet bin/Debug/net10.0/Shop.dll --urls http://localhost:5080 --Orleans:Endpoints:AdvertisedIPAddress=127.0.0.1)
+production=(dotnet bin/Debug/net11.0/Shop.dll --urls http://localhost:5080 --Orleans:Endpoints:AdvertisedIPAddress=127.0.0.1)
 
 install_packages "$@"
 create_and_test

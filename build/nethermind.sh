@@ -30,4 +30,4 @@ fi
 
 name=Orleans.Replication.Nethermind.Tests
 dotnet build "tests/Nethermind/$name" --configuration Release --verbosity quiet
-dotnet "tests/Nethermind/$name/bin/Release/net10.0/$name.dll" -noColor "${filter[@]}"
+dotnet "tests/Nethermind/$name/bin/Release/net11.0/$name.dll" -noColor "${filter[@]}"

@@ -25,7 +25,7 @@ logs=$PWD/artifacts/platforms
 mkdir -p "$logs"
 
 # The portable build runs unchanged on each platform.
-program() { echo "$PWD/$1/bin/Release/net10.0/${2:-$(basename "$1")}.dll"; }
+program() { echo "$PWD/$1/bin/Release/net11.0/${2:-$(basename "$1")}.dll"; }
 silo=$(program samples/KeyValue) tool=$(program src/Orleans.Replication.Cli orleans-replication)
 
 # check NAME COMMAND...

@@ -9,4 +9,4 @@ export DOTNET_CLI_UI_LANGUAGE=en DOTNET_NOLOGO=1 DOTNET_CLI_TELEMETRY_OPTOUT=1
 
 project=tests/Faults/Orleans.Replication.Simulator
 output="$(dotnet build "$project" --configuration Release --verbosity quiet 2>&1)" || { echo "$output"; exit 2; }
-exec dotnet "$project/bin/Release/net10.0/Orleans.Replication.Simulator.dll" "$@"
+exec dotnet "$project/bin/Release/net11.0/Orleans.Replication.Simulator.dll" "$@"

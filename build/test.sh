@@ -75,7 +75,7 @@ run() {
   set -- "$@" "${filter[@]}"
   [ "$part" = quick ] || set -- "$@" --report-xunit-trx --report-xunit-trx-filename "$name.trx"
   # A run in which no test ends for ten minutes is stopped, and names the tests that did not end.
-  timed "  $project" dotnet test --test-modules "$(folder_of "$project")/bin/$configuration/net10.0/$project.dll" --no-ansi --no-progress "$@" \
+  timed "  $project" dotnet test --test-modules "$(folder_of "$project")/bin/$configuration/net11.0/$project.dll" --no-ansi --no-progress "$@" \
     --hangdump --hangdump-type None --hangdump-timeout 10m --results-directory "$logs/$name.results" > "$logs/$name" 2>&1 || status=$?
   # The exit code 8 means that no test ran. Not every project has long tests.
   [[ "$status" -ne 8 || "$part" != long* ]] || status=0
@@ -93,7 +93,7 @@ simulate() {
   # At the lowest priority, the few scenarios of a quick run would hardly advance on a busy machine.
   [ "$part" = gate ] || niceness=0 options=(--workers 1 --only DeposedLeaders)
   timed "  scenarios of the simulator (background)" \
-    nice -n "$niceness" dotnet "tests/Faults/Orleans.Replication.Simulator/bin/$configuration/net10.0/Orleans.Replication.Simulator.dll" \
+    nice -n "$niceness" dotnet "tests/Faults/Orleans.Replication.Simulator/bin/$configuration/net11.0/Orleans.Replication.Simulator.dll" \
     --scenarios --keep-going "${options[@]}" > "$log.output" 2>&1 || status=$?
   printf '\n== Orleans.Replication.Simulator\n%s\n' "$(cat "$log.output")"
   if [ "$status" -eq 3 ]; then
@@ -132,7 +132,7 @@ for part in "${parts[@]}"; do
     # Load cannot change the result of a scenario. So they use the processor time that the tests leave.
     quick | medium | gate) simulate & ;;
     *)
-      timed "  precompiling" build/support/precompile.sh {src,samples,tests,tests/Releases}/{*,*/*}/bin/"$configuration"/net10.0 ||
+      timed "  precompiling" build/support/precompile.sh {src,samples,tests,tests/Releases}/{*,*/*}/bin/"$configuration"/net11.0 ||
         echo "Not all libraries are precompiled, so the tests take longer."
       ;;
   esac

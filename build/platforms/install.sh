@@ -18,7 +18,7 @@ install_dotnet() {
   mkdir -p "$root/packs"
   cat > "$root/packs/packs.csproj" << END
 <Project Sdk="Microsoft.NET.Sdk">
-  <PropertyGroup><TargetFramework>net10.0</TargetFramework><NuGetAudit>false</NuGetAudit></PropertyGroup>
+  <PropertyGroup><TargetFramework>net11.0</TargetFramework><NuGetAudit>false</NuGetAudit></PropertyGroup>
   <ItemGroup>
     <PackageDownload Include="Microsoft.NETCore.App.Runtime.$1;Microsoft.AspNetCore.App.Runtime.$1;Microsoft.NETCore.App.Host.$1" Version="[$version]" />
   </ItemGroup>

@@ -30,7 +30,7 @@ public sealed class TemplateTests : IDisposable
         await DotnetAsync("new", "replicated-silo", "-o", "Shop", "--no-update-check");
         Assert.Contains("identity.key", await File.ReadAllLinesAsync(Path.Combine(_folder.FullName, "Shop", ".gitignore")));
         Assert.DoesNotContain("warning", await DotnetAsync("build", "Shop/Tests"), StringComparison.Ordinal);
-        Assert.Contains("Total: 4, Errors: 0, Failed: 0", await DotnetAsync("Shop/Tests/bin/Debug/net10.0/Shop.Tests.dll"), StringComparison.Ordinal);
+        Assert.Contains("Total: 4, Errors: 0, Failed: 0", await DotnetAsync("Shop/Tests/bin/Debug/net11.0/Shop.Tests.dll"), StringComparison.Ordinal);
 
         await File.WriteAllTextAsync(Path.Combine(_folder.FullName, "Shop", "Habits.cs"), """
             using Orleans.Replication;

@@ -57,5 +57,5 @@ internal sealed class EarlierBuild(string folder)
         return new(folder.Trim());
     }
 
-    private string Output(string project, string file) => Path.Combine(folder, "source", project, "bin", "Release", "net10.0", file);
+    private string Output(string project, string file) => Path.Combine(folder, "source", project, "bin", "Release", "net11.0", file);
 }
