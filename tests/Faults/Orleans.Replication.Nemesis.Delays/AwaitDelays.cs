@@ -1,6 +1,7 @@
 using System.Text.Json;
 using System.Threading.Channels;
 using Orleans.Replication.Simulator;
+using Orleans.Replication.TestProcesses;
 
 namespace Orleans.Replication.Nemesis.Delays;
 
@@ -44,12 +45,13 @@ internal sealed class AwaitDelays
     public static void Install()
     {
         var delays = new AwaitDelays();
+        HarmonyRuntime.Install();
         AwaitHooks.Install();
         AwaitHooks.Postpones = delays.Postpones;
         new Thread(delays.ReadPlans) { IsBackground = true, Name = "Plans of delays" }.Start();
     }
 
-    /// <summary>Tries both hooks. The runtime recompiles busy methods, and that must not remove one.</summary>
+    /// <summary>Tries both hooks. A method that the runtime compiles again would lose its hook.</summary>
     private static bool AreHooksCalled()
     {
         var task = new TaskCompletionSource<bool>();

@@ -16,7 +16,11 @@ internal sealed class DelayedSilos(int seed)
     /// <summary>Makes each later process of a silo load the hook. It delays nothing before <see cref="DrawAsync"/>.</summary>
     public void Prepare(KeyValueSilo silo)
     {
-        silo.Variables = new Dictionary<string, string> { ["DOTNET_STARTUP_HOOKS"] = typeof(AwaitDelays).Assembly.Location };
+        silo.Variables = new Dictionary<string, string>
+        {
+            ["DOTNET_STARTUP_HOOKS"] = typeof(AwaitDelays).Assembly.Location,
+            ["DOTNET_TieredCompilation"] = "0",
+        };
         silo.OnOutput = line =>
         {
             if (line.Contains(AwaitDelays.Delayed, StringComparison.Ordinal))

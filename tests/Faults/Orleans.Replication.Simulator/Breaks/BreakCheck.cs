@@ -1,3 +1,5 @@
+using Orleans.Replication.TestProcesses;
+
 namespace Orleans.Replication.Simulator;
 
 /// <summary>Finds the <see cref="Breaks"/> that no longer fit the code, for example after a method was renamed.</summary>
@@ -7,6 +9,7 @@ internal static class BreakCheck
     /// <returns>True if all breaks fit.</returns>
     public static bool Run(IReadOnlyList<Break> breaks)
     {
+        HarmonyRuntime.Install();
         var failed = 0;
         foreach (var one in breaks)
         {

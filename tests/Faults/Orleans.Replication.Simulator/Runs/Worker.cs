@@ -4,6 +4,7 @@ using HarmonyLib;
 using Microsoft.Extensions.Logging;
 using Orleans.Replication.Raft.Wire;
 using Orleans.Replication.Simulator.Applications;
+using Orleans.Replication.TestProcesses;
 
 namespace Orleans.Replication.Simulator;
 
@@ -79,6 +80,7 @@ internal static class Worker
     /// <param name="broken">The name of a <see cref="Break"/>; empty for none.</param>
     public static int Run(string folder, string broken)
     {
+        HarmonyRuntime.Install();
         if (broken.Length > 0)
             Breaks.All.Single(one => one.Name == broken).Apply();
         DotNextHooks.Install();

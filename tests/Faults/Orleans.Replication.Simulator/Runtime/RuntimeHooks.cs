@@ -13,6 +13,7 @@ namespace Orleans.Replication.Simulator;
 internal static unsafe class RuntimeHooks
 {
     private const BindingFlags Any = BindingFlags.Public | BindingFlags.NonPublic | BindingFlags.Static | BindingFlags.Instance;
+    private const string Pool = "System.Threading.PortableThreadPool, System.Private.CoreLib";
     private const string TimerQueue = "System.Threading.TimerQueue, System.Private.CoreLib";
     private const ulong Spread = 0x9E3779B97F4A7C15;
 
@@ -31,12 +32,14 @@ internal static unsafe class RuntimeHooks
         Require(NativeLibrary.TryGetExport(NativeLibrary.GetMainProgramHandle(), "simulator_start", out var start), "the shim");
         _shim = ((delegate* unmanaged<ShimState*>)start)();
 
-        var pool = Field(typeof(ThreadPool), "s_workQueue").GetValue(null)!;
+        // The pool starts no thread while a request for one is outstanding.
+        var pool = Field(Type.GetType(Pool)!, "ThreadPoolInstance").GetValue(null)!;
         var separated = Field(pool.GetType(), "_separated");
         var flags = separated.GetValue(pool)!;
         Field(flags.GetType(), "_hasOutstandingThreadRequest").SetValue(flags, 1);
         separated.SetValue(pool, flags);
-        _queued = (ConcurrentQueue<object>)Field(pool.GetType(), "workItems").GetValue(pool)!;
+        var queue = Field(typeof(ThreadPool), "s_workQueue").GetValue(null)!;
+        _queued = (ConcurrentQueue<object>)Field(queue.GetType(), "workItems").GetValue(queue)!;
         _timerQueues = (object[])Field(Type.GetType(TimerQueue)!, "<Instances>k__BackingField").GetValue(null)!;
         _context = ExecutionContext.Capture()!;
         Require(_timerQueues.Length == 1, "a single timer queue");
@@ -83,7 +86,7 @@ internal static unsafe class RuntimeHooks
         // Code that draws a number only at its first use in this process must not change the numbers of later steps.
         _shim->Entropy = _entropy = ((_entropy ^ (_entropy >> 29)) * Spread) + 1;
         if (item is Task task)
-            ExecuteFromThreadPool(task, Thread.CurrentThread);
+            ExecuteDirectly(task, Thread.CurrentThread);
         else if (item is Action action)
             action();
         else
@@ -131,7 +134,7 @@ internal static unsafe class RuntimeHooks
     }
 
     [UnsafeAccessor(UnsafeAccessorKind.Method)]
-    private static extern void ExecuteFromThreadPool(Task task, Thread thread);
+    private static extern void ExecuteDirectly(Task task, Thread thread);
 
     [UnsafeAccessor(UnsafeAccessorKind.Field, Name = "_isTimerScheduled")]
     private static extern ref bool IsTimerScheduled([UnsafeAccessorType(TimerQueue)] object timers);

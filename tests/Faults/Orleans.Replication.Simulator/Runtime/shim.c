@@ -2,11 +2,10 @@
 // RocksDB and all other threads keep the real clocks.
 #define _GNU_SOURCE
 #include <dlfcn.h>
-#include <fcntl.h>
 #include <link.h>
-#include <stdarg.h>
 #include <stdint.h>
 #include <string.h>
+#include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -16,7 +15,6 @@
 static struct { int64_t monotonic, wall; uint64_t entropy, reads; } state;
 static __thread int simulated __attribute__((tls_model("initial-exec")));
 static uintptr_t runtime_begin, runtime_end;
-static char is_entropy[1024];
 
 static int find_runtime(struct dl_phdr_info *library, size_t size, void *unused) {
   if (!strstr(library->dlpi_name, "libSystem.Native")) return 0;
@@ -52,41 +50,20 @@ int clock_gettime(clockid_t id, struct timespec *time) {
   return real(id, time);
 }
 
-// The runtime reads /dev/urandom for Guid.NewGuid, new Random() and the seeds of hash codes.
-int open64(const char *path, int flags, ...) {
-  static int (*real)(const char *, int, ...);
-  va_list rest;
-  va_start(rest, flags);
-  int mode = va_arg(rest, int);
-  va_end(rest);
-  if (!real) real = dlsym(RTLD_NEXT, "open");
-  int file = real(path, flags, mode);
-  if (file >= 0 && file < (int)sizeof is_entropy) is_entropy[file] = !strcmp(path, "/dev/urandom");
-  return file;
-}
+// The runtime calls this for Guid.NewGuid, new Random() and the seeds of hash codes. Other libraries get real entropy.
+ssize_t getrandom(void *buffer, size_t count, unsigned flags) {
+  void *caller = __builtin_return_address(0);
+  Dl_info library;
+  if (!is_runtime(caller) && !(dladdr(caller, &library) && strstr(library.dli_fname, "Microsoft.NETCore.App")))
+    return syscall(SYS_getrandom, buffer, count, flags);
 
-int open(const char *path, int flags, ...) __attribute__((alias("open64")));
-
-int close(int file) {
-  static int (*real)(int);
-  if (file >= 0 && file < (int)sizeof is_entropy) is_entropy[file] = 0;
-  if (!real) real = dlsym(RTLD_NEXT, "close");
-  return real(file);
-}
-
-ssize_t read(int file, void *buffer, size_t count) {
-  static ssize_t (*real)(int, void *, size_t);
-  if (file >= 0 && file < (int)sizeof is_entropy && is_entropy[file]) {
-    // Hash codes are seeded before the simulation starts. They must be the same in every process.
-    uint64_t fixed = 1, *source = simulated && is_runtime(__builtin_return_address(0)) ? &state.entropy : &fixed;
-    for (size_t i = 0; i < count; i++) {
-      *source = *source * 6364136223846793005u + 1442695040888963407u;
-      ((unsigned char *)buffer)[i] = *source >> 56;
-    }
-    return count;
+  // Hash codes are seeded before the simulation starts. They must be the same in every process.
+  uint64_t fixed = 1, *source = simulated && is_runtime(caller) ? &state.entropy : &fixed;
+  for (size_t i = 0; i < count; i++) {
+    *source = *source * 6364136223846793005u + 1442695040888963407u;
+    ((unsigned char *)buffer)[i] = *source >> 56;
   }
-  if (!real) real = dlsym(RTLD_NEXT, "read");
-  return real(file, buffer, count);
+  return count;
 }
 
 // The runtime mixes this into its entropy.
