@@ -1,5 +1,6 @@
 using System.Reflection;
 using System.Runtime.CompilerServices;
+using System.Runtime.InteropServices;
 using HarmonyLib;
 
 namespace Orleans.Replication.TestProcesses;
@@ -9,13 +10,16 @@ namespace Orleans.Replication.TestProcesses;
 /// </summary>
 /// <remarks>
 /// Harmony's code for .NET 10 works, except for its hook in the JIT compiler and its private way to compile a method. This proxy
-/// hides both. Without the hook, a method loses its patch when the runtime compiles it again. So a process that depends on a patch
-/// must run with <c>DOTNET_TieredCompilation=0</c>.
+/// hides both. Without the hook, a method would lose its patch when the runtime compiles it again. So the proxy also excludes each
+/// patched method from tiered compilation.
 /// </remarks>
 #pragma warning disable CA1852 // DispatchProxy derives a class from this one.
 internal class HarmonyRuntime : DispatchProxy
 #pragma warning restore CA1852
 {
+    /// <summary>A flag in the first two bytes of the runtime's <c>MethodDesc</c> (<c>src/coreclr/vm/method.hpp</c>).</summary>
+    private const int IsEligibleForTieredCompilation = 0x8000;
+
     private object _runtime = null!;
 
     /// <summary>Must run once, before the first patch of the process.</summary>
@@ -31,12 +35,18 @@ internal class HarmonyRuntime : DispatchProxy
 
     protected override object? Invoke(MethodInfo? targetMethod, object?[]? args)
     {
-        if (targetMethod!.Name != "Compile")
+        // Harmony asks for this first, and only for a method that it patches.
+        if (targetMethod!.Name == "DisableInlining")
+            ExcludeFromTiers(((MethodBase)args![0]!).MethodHandle.Value);
+        if (targetMethod.Name != "Compile")
             return targetMethod.Invoke(_runtime, BindingFlags.DoNotWrapExceptions, null, args, null);
         var handle = AccessTools.Method(targetMethod.DeclaringType, "GetMethodHandle").Invoke(_runtime, args);
         RuntimeHelpers.PrepareMethod((RuntimeMethodHandle)handle!);
         return null;
     }
+
+    private static void ExcludeFromTiers(nint method) =>
+        Marshal.WriteInt16(method, (short)(Marshal.ReadInt16(method) & ~IsEligibleForTieredCompilation));
 
     private static Type Find(string name) => typeof(Harmony).Assembly.GetType($"MonoMod.Core.Platforms.{name}", throwOnError: true)!;
 }

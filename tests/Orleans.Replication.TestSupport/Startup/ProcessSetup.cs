@@ -12,8 +12,6 @@ internal static class ProcessSetup
         // Harmony rewrites machine code. On other platforms, the tests do not depend on that.
         if (RuntimeInformation.RuntimeIdentifier != "linux-x64")
             return;
-
-        // These patches only save time, so no test fails if the runtime drops one.
         HarmonyRuntime.Install();
         ForcedCollection.Remove();
         RepeatedScans.Remove();

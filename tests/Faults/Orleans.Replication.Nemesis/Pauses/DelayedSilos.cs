@@ -16,11 +16,7 @@ internal sealed class DelayedSilos(int seed)
     /// <summary>Makes each later process of a silo load the hook. It delays nothing before <see cref="DrawAsync"/>.</summary>
     public void Prepare(KeyValueSilo silo)
     {
-        silo.Variables = new Dictionary<string, string>
-        {
-            ["DOTNET_STARTUP_HOOKS"] = typeof(AwaitDelays).Assembly.Location,
-            ["DOTNET_TieredCompilation"] = "0",
-        };
+        silo.Variables = new Dictionary<string, string> { ["DOTNET_STARTUP_HOOKS"] = typeof(AwaitDelays).Assembly.Location };
         silo.OnOutput = line =>
         {
             if (line.Contains(AwaitDelays.Delayed, StringComparison.Ordinal))

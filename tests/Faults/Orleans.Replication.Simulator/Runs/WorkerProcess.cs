@@ -130,8 +130,10 @@ internal sealed class WorkerProcess(string shim, Break? broken = null) : IDispos
                 ["DOTNET_EnableDiagnostics"] = "0",
                 ["DOTNET_GCgen0size"] = "2000000",
 
-                // A method that is compiled again loses its patch (HarmonyRuntime).
-                ["DOTNET_TieredCompilation"] = "0",
+                // The runtime optimizes only after a pause in which no new method was called. A worker has hardly any.
+                ["DOTNET_TC_CallCountingDelayMs"] = "0",
+                ["DOTNET_TC_CallCountThreshold"] = "400",
+                ["DOTNET_TC_BackgroundWorkerTimeoutMs"] = "FFFF",
             },
         })!;
     }
