@@ -99,6 +99,10 @@ case "$command" in
     shift
     other="$root/artifacts/commits/$commit"
     [ -d "$other" ] || { mkdir -p "$other" && git -C "$root" archive "$commit" | tar -x -C "$other"; }
+    # Both sides run on the same runtime. Its SDK may have new warnings for the other commit.
+    cp "$root/global.json" "$other"
+    git -C "$root" show "$commit:Directory.Build.props" |
+      sed 's|<TargetFramework>[^<]*|<TargetFramework>net11.0|; /TreatWarningsAsErrors/d' > "$other/Directory.Build.props"
     if [ "${1:-}" = day ]; then
       command=day
       shift

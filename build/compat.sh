@@ -3,7 +3,7 @@
 #   build/compat.sh                 (the part 'programs': steps 1 to 3)
 #   build/compat.sh --behaviours    (only step 3, and it writes the file for step 4)
 #   build/compat.sh --short         (the gate: step 4; needs a build in Release, and builds no release)
-# 1. The unchanged samples and template of the release are built against the packages. Bank and Consensus run to their
+# 1. The samples and the template of the release, with only a new target framework, are built against the packages. Bank and Consensus run to their
 #    end, and the tests of the template pass.
 # 2. The C# code in the manual of the release compiles.
 # 3. tests/Releases/Orleans.Replication.Behaviours is built against the packages of the release and against these. Both must
@@ -90,9 +90,14 @@ build_against() {
   done < <(packages_in "$feed")
 }
 
-# unpack FOLDER [TREE]: copies the release, or this part of it.
+# unpack FOLDER [TREE]: copies the release, or this part of it. As the changelog asks, the copy gets this target framework.
 unpack() {
-  mkdir "$1" && git archive "$last:${2:-}" | tar -x -C "$1"
+  local framework file
+  mkdir "$1" && git archive "$last:${2:-}" | tar -x -C "$1" && cp global.json "$1" || return
+  framework="$(grep -o '<TargetFramework>[^<]*' Directory.Build.props)"
+  while IFS= read -r file; do
+    sed "s|<TargetFramework>net[0-9][^<]*|$framework|" "$file" > "$work/project" && cp "$work/project" "$file" || return
+  done < <(find "$1" -name '*.csproj' -o -name Directory.Build.props)
 }
 
 build_samples() {
@@ -111,7 +116,7 @@ run_program() {
   cd "$1" && Orleans__Replication__RequireExistingCluster=false ${limit[@]+"${limit[@]}"} dotnet "bin/Release/net11.0/$2.dll"
 }
 
-# As a user upgrades the project: only the versions of the packages change.
+# As a user upgrades the project: only the target framework and the versions of the packages change.
 test_template() {
   local version project
   version="$(packages_in "$work/feed" | awk '$1 == "Orleans.Replication" { print $2 }')"

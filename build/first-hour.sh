@@ -184,8 +184,8 @@ refuse_a_breaking_build() {
 generate_openapi() {
   step "a build that generates an OpenAPI document, with the settings of three silos"
   cd "$work/Other"
-  expect "" dotnet add package Microsoft.AspNetCore.OpenApi --version 10.0.15
-  expect "" dotnet add package Microsoft.Extensions.ApiDescription.Server --version 10.0.15
+  expect "" dotnet add package Microsoft.AspNetCore.OpenApi --version 11.0.0
+  expect "" dotnet add package Microsoft.Extensions.ApiDescription.Server --version 11.0.0
   sed -i 's/^var app = /builder.Services.AddOpenApi();\n&/' Program.cs
   sed -i 's/"Discovery": null/"Discovery": "127.0.0.1:4001,127.0.0.1:4002,127.0.0.1:4003"/' appsettings.json
   expect "" timeout 300 dotnet build Other.csproj

@@ -29,7 +29,7 @@ jobs:
           global-json-file: global.json
       - uses: actions/setup-node@v4
         with:
-          node-version: 22
+          node-version: 26
       - run: .ci/run
 
   # Needs "GitHub Actions" as the source of the repository's Pages.
@@ -72,7 +72,7 @@ jobs:
           global-json-file: global.json
       - uses: actions/setup-node@v4
         with:
-          node-version: 22
+          node-version: 26
       - uses: mamba-org/setup-micromamba@v2
       - run: sudo git config --system --add safe.directory "$GITHUB_WORKSPACE"
       - run: sudo env "PATH=$PATH" "DOTNET_ROOT=$DOTNET_ROOT" CI=true .ci/run --full ${{ matrix.part }}
@@ -95,6 +95,6 @@ jobs:
           global-json-file: global.json
       - uses: actions/setup-node@v4
         with:
-          node-version: 22
+          node-version: 26
       - run: build/test.sh --medium
         shell: bash

@@ -17,13 +17,15 @@ commit="${commit:0:7}"
 folder="${XDG_CACHE_HOME:-$HOME/.cache}/orleans-replication/releases/$commit"
 
 # A newer SDK may have new warnings. They must not stop the build of an old commit.
+# The commit keeps its target framework. Its programs run on a later runtime where their own is not installed.
 options=(--configuration Release --nologo --verbosity quiet -p:RunAnalyzers=false -p:TreatWarningsAsErrors=false
-  -p:Version="0.0.0-r$commit")
+  -p:RollForward=Major -p:Version="0.0.0-r$commit")
 
 if [ ! -e "$folder/built" ]; then
   rm -rf "$folder"
   mkdir -p "$folder/source"
   git archive "$commit" | tar -x -C "$folder/source"
+  cp global.json "$folder/source"
   (
     cd "$folder/source"
     rm -rf src/*.Nethermind # Not every package source has its library.

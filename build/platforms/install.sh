@@ -14,7 +14,7 @@ apt_install() {
 install_dotnet() {
   local root=$PLATFORMS/$1 version name
   [ ! -d "$root/host" ] || return 0
-  version=$(dotnet --list-runtimes | awk '/^Microsoft.NETCore.App 10\./ { found = $2 } END { print found }')
+  version=$(dotnet --list-runtimes | awk '/^Microsoft.NETCore.App 11\./ { found = $2 } END { print found }')
   mkdir -p "$root/packs"
   cat > "$root/packs/packs.csproj" << END
 <Project Sdk="Microsoft.NET.Sdk">

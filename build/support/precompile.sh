@@ -19,7 +19,7 @@ if [ ! -x "$images/crossgen2" ]; then
 fi
 frameworks=()
 for name in NETCore AspNetCore; do
-  frameworks+=(-r "$(dotnet --list-runtimes | sed -nE "s|^Microsoft.$name.App (10\.[^ ]*) \[(.*)\]|\2/\1|p" | tail -n 1)/*.dll")
+  frameworks+=(-r "$(dotnet --list-runtimes | sed -nE "s|^Microsoft.$name.App (11\.[^ ]*) \[(.*)\]|\2/\1|p" | tail -n 1)/*.dll")
 done
 
 for folder in "$@"; do

@@ -1,11 +1,11 @@
 # Build it from the root of the repository: docker build -t shop -f samples/Containers/Dockerfile .
-FROM mcr.microsoft.com/dotnet/sdk:10.0 AS build
+FROM mcr.microsoft.com/dotnet/sdk:11.0 AS build
 COPY . /source
 # ReadyToRun compiles the code in advance, so that a silo starts sooner.
 RUN dotnet publish /source/samples/Containers/Shop -o /app --use-current-runtime -p:PublishReadyToRun=true
 RUN dotnet publish /source/src/Orleans.Replication.Cli -o /tool
 
-FROM mcr.microsoft.com/dotnet/aspnet:10.0
+FROM mcr.microsoft.com/dotnet/aspnet:11.0
 COPY --from=build /app /app
 
 # The command line tool. It asks the silo of its own container: docker compose exec silo1 orleans-replication status

@@ -56,7 +56,7 @@ internal sealed partial class InternalParts(ILoggerFactory loggers)
 
     private static string Versions =>
         $"This process has Orleans {VersionOf(typeof(Grain).Assembly)} on .NET {Environment.Version}. "
-        + $"Orleans.Replication {VersionOf(typeof(Part).Assembly)} was tested with Orleans {TestedOrleans} on .NET 10.";
+        + $"Orleans.Replication {VersionOf(typeof(Part).Assembly)} was tested with Orleans {TestedOrleans} on .NET 11.";
 
     public static void AddTo(IServiceCollection services) => services.TryAddSingleton<InternalParts>();
 

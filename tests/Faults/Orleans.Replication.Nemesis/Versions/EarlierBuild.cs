@@ -57,5 +57,7 @@ internal sealed class EarlierBuild(string folder)
         return new(folder.Trim());
     }
 
-    private string Output(string project, string file) => Path.Combine(folder, "source", project, "bin", "Release", "net11.0", file);
+    /// <summary>Builds differ in their target framework.</summary>
+    private string Output(string project, string file) =>
+        Path.Combine(Directory.GetDirectories(Path.Combine(folder, "source", project, "bin", "Release")).Single(), file);
 }

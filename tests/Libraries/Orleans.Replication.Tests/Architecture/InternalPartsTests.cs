@@ -35,7 +35,7 @@ public sealed class InternalPartsTests
         var error = Assert.Throws<NotSupportedException>(
             () => new InternalParts(NullLoggerFactory.Instance).Require("It", needed));
 
-        var tested = $"Orleans {string.Join('.', version.Split('.', '+')[..3])} on .NET 10";
+        var tested = $"Orleans {string.Join('.', version.Split('.', '+')[..3])} on .NET 11";
         Assert.Contains($"changed: Gone. This process has {tested}", error.Message, StringComparison.Ordinal);
         Assert.Contains($"tested with {tested}", error.Message, StringComparison.Ordinal);
         Assert.Contains($"tested with {tested}", Manual, StringComparison.Ordinal);

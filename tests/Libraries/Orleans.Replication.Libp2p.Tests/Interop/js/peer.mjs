@@ -3,7 +3,6 @@
 //   in:  {"id":1,"do":"echo","address":"/ip4/…/p2p/…","bytes":1}
 // Further nodes are started with {"do":"start","name":…}, with the options of startNode; a command says which one it is for ("node":…).
 // It ends when its standard input does, so that it never outlives the tests.
-import './polyfill.mjs'
 import { createInterface } from 'node:readline'
 
 const { startNode } = await import('./node.mjs')
