@@ -18,7 +18,7 @@ internal sealed class StageView(IAnsiConsole console)
         {
             while (!play.IsCompleted)
             {
-                await Task.WhenAny(play, Task.Delay(FrameTime));
+                await play.WaitAsync(FrameTime).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
                 live.UpdateTarget(Render(stage));
             }
         })
@@ -50,7 +50,7 @@ internal sealed class StageView(IAnsiConsole console)
     {
         while (!play.IsCompleted)
         {
-            await Task.WhenAny(play, Task.Delay(LineTime));
+            await play.WaitAsync(LineTime).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             foreach (var e in stage.Events.Skip(_eventsWritten))
                 console.MarkupLine(Line(e));
             _eventsWritten = stage.Events.Count;

@@ -59,6 +59,6 @@ internal sealed class CheckRun(Libp2pHost host, Multiaddr address)
         _allPassed &= error is null;
         EventLine.Write(new { @event = "check", name, ok = error is null, milliseconds = Math.Round(Stopwatch.GetElapsedTime(began).TotalMilliseconds, 3), detail, error });
         if (error is not null)
-            await Console.Error.WriteLineAsync($"{name}: {error}");
+            await Console.Error.WriteLineAsync($"{name}: {error}", CancellationToken.None);
     }
 }

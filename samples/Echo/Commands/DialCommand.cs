@@ -21,7 +21,9 @@ internal sealed class DialCommand : Command
     {
         if (!Multiaddr.TryParse(arguments.GetRequiredValue(_address), null, out var address) || address.PeerId is null)
         {
-            await Console.Error.WriteLineAsync($"'{arguments.GetRequiredValue(_address)}' is no address of a peer, such as /ip4/127.0.0.1/tcp/4001/p2p/12D3…");
+            await Console.Error.WriteLineAsync(
+                $"'{arguments.GetRequiredValue(_address)}' is no address of a peer, such as /ip4/127.0.0.1/tcp/4001/p2p/12D3…",
+                cancellationToken);
             return 2;
         }
 

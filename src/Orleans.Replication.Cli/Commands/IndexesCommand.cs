@@ -148,7 +148,11 @@ internal sealed class IndexDuplicatesCommand : RemoteCommand
         }
 
         if (!hasFound)
-            await arguments.InvocationConfiguration.Error.WriteLineAsync("No key belongs to several states.").ConfigureAwait(false);
+        {
+            await arguments.InvocationConfiguration.Error.WriteLineAsync("No key belongs to several states.", cancellationToken)
+                .ConfigureAwait(false);
+        }
+
         return hasFound ? ExitCodes.NotDone : ExitCodes.Done;
     }
 }

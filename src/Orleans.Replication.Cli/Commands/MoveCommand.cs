@@ -109,10 +109,11 @@ internal sealed class MoveCommand : RemoteCommand
         var target = plan.Move.ToCount == 0
             ? $"the group '{plan.Move.To}'"
             : $"the {(plan.IsNewSet ? "new " : "")}set '{plan.Move.To}' of {plan.Move.ToCount} shards with {plan.Replicas} replicas each";
-        await errors.WriteLineAsync($"'{name}' moves from '{plan.Move.From}' to {target}. Until the end, the disks hold the data twice.")
+        await errors.WriteLineAsync(
+            $"'{name}' moves from '{plan.Move.From}' to {target}. Until the end, the disks hold the data twice.", cancellationToken)
             .ConfigureAwait(false);
         foreach (var warning in plan.Warnings)
-            await errors.WriteLineAsync($"- {warning}").ConfigureAwait(false);
+            await errors.WriteLineAsync($"- {warning}", cancellationToken).ConfigureAwait(false);
         if (!isConfirmed)
             await Confirmation.RequireAsync("Start the move?", errors, cancellationToken).ConfigureAwait(false);
     }
@@ -126,7 +127,7 @@ internal sealed class MoveCommand : RemoteCommand
         {
             if (status.Move.Phase != shown?.Move.Phase || (sinceLine.Elapsed >= LineInterval && !status.Equals(shown)))
             {
-                await errors.WriteLineAsync(Describe(shown = status)).ConfigureAwait(false);
+                await errors.WriteLineAsync(Describe(shown = status), cancellationToken).ConfigureAwait(false);
                 sinceLine.Restart();
             }
 

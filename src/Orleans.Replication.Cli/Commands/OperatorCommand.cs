@@ -39,7 +39,7 @@ internal abstract class OperatorCommand : System.CommandLine.Command
             // Each command that writes to a data folder has this option.
             if (Options.FirstOrDefault(option => option.Name == "--data") is Option<DirectoryInfo> data
                 && arguments.GetValue(data) is { } folder && FileOwners.Warn(folder.FullName) is { } warning)
-                await errors.WriteLineAsync(warning).ConfigureAwait(false);
+                await errors.WriteLineAsync(warning, CancellationToken.None).ConfigureAwait(false);
             return code;
         }
         catch (OperationCanceledException) when (closed.IsCancellationRequested)
@@ -48,28 +48,29 @@ internal abstract class OperatorCommand : System.CommandLine.Command
         }
         catch (AdminException error)
         {
-            await errors.WriteLineAsync(Model.UserText.PrintableLines(error.Message)).ConfigureAwait(false);
+            await errors.WriteLineAsync(Model.UserText.PrintableLines(error.Message), CancellationToken.None).ConfigureAwait(false);
             return error.ExitCode;
         }
         catch (ArgumentException error)
         {
-            await errors.WriteLineAsync(Model.UserText.PrintableLines(error.Message)).ConfigureAwait(false);
+            await errors.WriteLineAsync(Model.UserText.PrintableLines(error.Message), CancellationToken.None).ConfigureAwait(false);
             return ExitCodes.WrongArguments;
         }
         catch (OperationCanceledException) when (cancellationToken.IsCancellationRequested)
         {
-            await errors.WriteLineAsync("Interrupted. A change that a silo has received may still have an effect.").ConfigureAwait(false);
+            await errors.WriteLineAsync("Interrupted. A change that a silo has received may still have an effect.", CancellationToken.None)
+                .ConfigureAwait(false);
             return ExitCodes.NotDone;
         }
         catch (Exception error) when (error
             is RaftException or IOException or UnauthorizedAccessException or PlatformNotSupportedException)
         {
-            await errors.WriteLineAsync(Model.UserText.PrintableLines(error.Message)).ConfigureAwait(false);
+            await errors.WriteLineAsync(Model.UserText.PrintableLines(error.Message), CancellationToken.None).ConfigureAwait(false);
             return ExitCodes.NotDone;
         }
         catch (TypeInitializationException) when (RocksDbLibrary.FindProblem() is not null)
         {
-            await errors.WriteLineAsync(RocksDbLibrary.FindProblem()!.Message).ConfigureAwait(false);
+            await errors.WriteLineAsync(RocksDbLibrary.FindProblem()!.Message, CancellationToken.None).ConfigureAwait(false);
             return ExitCodes.NotDone;
         }
     }

@@ -40,7 +40,7 @@ public sealed class JsonConsensusCodec<T> : IConsensusCodec<T>
             options.MakeReadOnly(populateMissingResolver: true);
         }
 
-        _type = (JsonTypeInfo<T>)options.GetTypeInfo(typeof(T));
+        _type = options.GetTypeInfo<T>();
     }
 
     /// <summary>Creates a codec from a generated contract.</summary>

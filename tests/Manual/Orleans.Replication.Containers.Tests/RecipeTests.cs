@@ -237,7 +237,7 @@ public sealed partial class RecipeTests
     private static JsonElement Compose()
     {
         var yaml = new DeserializerBuilder().WithAttemptingUnquotedStringTypeDeserialization().Build().Deserialize(new MergingParser(new Parser(new StringReader(Read("compose.yaml")))));
-        return JsonDocument.Parse(new SerializerBuilder().JsonCompatible().Build().Serialize(yaml)).RootElement;
+        return JsonElement.Parse(new SerializerBuilder().JsonCompatible().Build().Serialize(yaml));
     }
 
     private static string Read(string file) => File.ReadAllText(Path.Combine(Root, "samples/Containers", file));

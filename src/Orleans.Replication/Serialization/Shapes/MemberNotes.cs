@@ -84,7 +84,7 @@ internal sealed partial class MemberNotes(
             if (scope.Others.Count >= MaxOtherShapes)
                 return null;
             other = scope.Others.GetOrAdd((className, recorded), new OtherShape(
-                scope, className, recorded, new(() => Task.WhenAny(LoadAsync(scope), Task.Delay(MaxWait, time)))));
+                scope, className, recorded, new(() => LoadInTimeAsync(scope))));
         }
 
         // Value and IReplicationGroup.Read cannot await, and a read without the notes could return a wrong value.
@@ -157,6 +157,9 @@ internal sealed partial class MemberNotes(
 
         return null;
     }
+
+    private async Task LoadInTimeAsync(Scope scope) =>
+        await LoadAsync(scope).WaitAsync(MaxWait, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
     private Task LoadAsync(Scope scope)
     {

@@ -17,7 +17,7 @@ internal sealed record ToolRun(int ExitCode, string Output, string Errors)
     private static readonly TimeSpan Patience = TimeSpan.FromMinutes(5);
 
     /// <summary>The output of a run with <c>--json</c>.</summary>
-    public JsonElement Json => JsonDocument.Parse(Output).RootElement;
+    public JsonElement Json => JsonElement.Parse(Output);
 
     public static Task<ToolRun> StartAsync(params string[] arguments) => StartAsync(null, arguments);
 

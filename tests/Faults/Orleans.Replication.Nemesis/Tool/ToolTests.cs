@@ -163,7 +163,7 @@ public sealed class ToolTests(OperatedSilo fixture) : IClassFixture<OperatedSilo
         var whole = (await ToolRun.StartAsync("verify", fixture.Data, "--json")).Done().Json;
         Assert.True(Assert.Single(whole.EnumerateArray()).GetProperty("isWhole").GetBoolean());
         var entries = (await ToolRun.StartAsync("log", "dump", "--data", fixture.Data, "--json")).Done().Output.TrimEnd().Split('\n')
-            .Select(line => JsonDocument.Parse(line).RootElement).ToList();
+            .Select(line => JsonElement.Parse(line)).ToList();
         Assert.Contains(entries.SelectMany(entry => entry.GetProperty("commands").EnumerateArray()), command => command.GetProperty("table").GetString() == "states");
 
         var refused = await ToolRun.StartAsync("restore", backup, "--data", fixture.Data, "--voters", fixture.Address);
