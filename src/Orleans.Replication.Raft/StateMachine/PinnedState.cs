@@ -30,6 +30,9 @@ internal sealed class PinnedState : IDisposable
     /// <summary>The last entry in the state, with the group's counter and time.</summary>
     public AppliedPosition Position { get; }
 
+    /// <summary>The counter after the group's last restore or recovery; 0 without one. Each of them has another number.</summary>
+    public long HistoryStart => VersionGaps.Decode(_database.Get(StateKeys.Gaps, Current)) is { Gaps.Count: > 0 } gaps ? gaps.End : 0;
+
     /// <summary>The names of the tables that have records. Costs one seek for each.</summary>
     public IEnumerable<string> Tables
     {

@@ -48,6 +48,12 @@ internal sealed record RecordScan(string Table, IReadOnlyList<RecordRange> Range
     /// </summary>
     public long? ConfirmedVersion { get; init; }
 
+    /// <summary>
+    /// While the ranges have no record, the scan first waits this long for one, up to <see cref="RecordWait.MaxSeconds"/>. It returns an
+    /// empty page before each second, as a sign of life.
+    /// </summary>
+    public int WaitSeconds { get; init; }
+
     /// <summary>Returns the rest of this scan after a key. Ranges must have no <see cref="RecordRange.MaxRecords"/>.</summary>
     public RecordScan After(ReadOnlySpan<byte> key)
     {
@@ -78,6 +84,13 @@ internal sealed record RecordScan(string Table, IReadOnlyList<RecordRange> Range
     /// <exception cref="ReplicationException">The group is unavailable, or the data has left it.</exception>
     public async IAsyncEnumerable<RecordPage> RunAsync(RaftGroup group, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
+        for (var left = Math.Min(WaitSeconds, RecordWait.MaxSeconds); left > 0; left--)
+        {
+            yield return new([], Counter: 0, Time: default, IsLast: false);
+            if (await RecordWait.TryAsync(group, this, cancellationToken).ConfigureAwait(false))
+                break;
+        }
+
         var isConfirmed = LocalGroupClient.AppliedVersionOf(group).Number >= ConfirmedVersion;
         var consistency = isConfirmed ? ReadConsistency.Stale : ReadConsistency.Linearizable;
         using var pin = await LocalGroupClient
@@ -104,6 +117,7 @@ internal sealed record RecordScan(string Table, IReadOnlyList<RecordRange> Range
     public IEnumerable<RecordPage> Read(PinnedState pin)
     {
         var table = PastFences ? pin.Table(Table) : ReplacedRecords.Of(pin, Table);
+        var start = pin.HistoryStart;
         List<ScannedRecord> records = [];
         var bytes = 0L;
         foreach (var range in Ranges)
@@ -119,7 +133,7 @@ internal sealed record RecordScan(string Table, IReadOnlyList<RecordRange> Range
                 var size = key.Length + Math.Max(record.Value.Length, value.Length / 16) + OverheadBytes;
                 if (bytes > 0 && bytes + size > PageBytes)
                 {
-                    yield return new(records, pin.Position.Commands, pin.Position.Time, IsLast: false);
+                    yield return new(records, pin.Position.Commands, pin.Position.Time, IsLast: false) { HistoryStart = start };
                     (records, bytes) = ([], 0);
                 }
 
@@ -128,7 +142,7 @@ internal sealed record RecordScan(string Table, IReadOnlyList<RecordRange> Range
             }
         }
 
-        yield return new(records, pin.Position.Commands, pin.Position.Time, IsLast: true);
+        yield return new(records, pin.Position.Commands, pin.Position.Time, IsLast: true) { HistoryStart = start };
     }
 
     /// <remarks>A gate may open or close at any time, so the subject is checked before and after this.</remarks>
@@ -172,7 +186,11 @@ internal readonly record struct RecordName(string Provider, string Table, ReadOn
 /// <param name="Counter">The group's last version in the scanned state. The same in all pages.</param>
 /// <param name="Time">The group's time in that state.</param>
 /// <param name="IsLast">True if no page follows.</param>
-internal sealed record RecordPage(IReadOnlyList<ScannedRecord> Records, long Counter, DateTimeOffset Time, bool IsLast);
+internal sealed record RecordPage(IReadOnlyList<ScannedRecord> Records, long Counter, DateTimeOffset Time, bool IsLast)
+{
+    /// <inheritdoc cref="PinnedState.HistoryStart"/>
+    public long HistoryStart { get; init; }
+}
 
 /// <summary>A record in a <see cref="RecordPage"/>.</summary>
 /// <param name="Value">Empty up to <see cref="RecordScan.ValuesAfter"/>.</param>

@@ -48,6 +48,9 @@ internal static class ShardSets
     }
 
     /// <summary>Uses several groups, <see cref="MaxParallel"/> at the same time. Fails if one of them fails.</summary>
-    public static Task ForEachAsync(this IReadOnlyList<IGroupClient> groups, Func<IGroupClient, CancellationToken, Task> use, CancellationToken cancellationToken) => Parallel.ForEachAsync(
-        groups, new ParallelOptions { MaxDegreeOfParallelism = MaxParallel, CancellationToken = cancellationToken }, (group, stop) => new ValueTask(use(group, stop)));
+    public static Task ForEachAsync(
+        this IReadOnlyList<IGroupClient> groups, Func<IGroupClient, CancellationToken, Task> use, CancellationToken cancellationToken) =>
+        groups is [var only] ? use(only, cancellationToken) : Parallel.ForEachAsync(
+            groups, new ParallelOptions { MaxDegreeOfParallelism = MaxParallel, CancellationToken = cancellationToken },
+            (group, stop) => new ValueTask(use(group, stop)));
 }

@@ -13,6 +13,7 @@ using Orleans.Replication.Model;
 using Orleans.Replication.Placement;
 using Orleans.Replication.Providers.Placement;
 using Orleans.Replication.Providers.StateRules;
+using Orleans.Replication.Providers.StateRules.Feeds;
 using Orleans.Replication.Providers.StateRules.Indexes;
 using Orleans.Replication.Providers.States;
 using Orleans.Replication.Providers.States.Batches;
@@ -58,6 +59,8 @@ internal static class StatesServiceCollectionExtensions
         services.TryAddSingleton<StatePlaces>();
         services.TryAddSingleton<StateIndexes>();
         services.TryAddSingleton<IStateIndexes>(provider => provider.GetRequiredService<StateIndexes>());
+        services.TryAddSingleton<FeedReader>();
+        services.TryAddSingleton<IStateFeeds, StateFeeds>();
         services.TryAddSingleton(typeof(StateSerializer<>));
         services.TryAddSingleton<IKeptRules, NotedRules>();
         services.AddHostedService<ValueRecorder>();

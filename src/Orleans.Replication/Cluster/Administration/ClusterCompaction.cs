@@ -8,10 +8,18 @@ using Orleans.Replication.Raft.Model;
 
 namespace Orleans.Replication.Cluster.Administration;
 
+/// <summary>Knows the records that keep the keys of deleted states for a while. They are in a higher layer.</summary>
+internal interface IDeletedKeys
+{
+    /// <summary>Removes those records that the replica has now.</summary>
+    /// <exception cref="IOException">Some of them must stay for now.</exception>
+    Task PurgeAsync(RaftGroup group, CancellationToken cancellationToken);
+}
+
 /// <summary>
 /// Removes deleted and replaced values from the files of all silos. It takes one silo at a time, so that the others keep their speed.
 /// </summary>
-internal sealed class ClusterCompaction(ILocalReplicas host, ISiloTransport transport, [SiloClock] TimeProvider time)
+internal sealed class ClusterCompaction(ILocalReplicas host, ISiloTransport transport, IDeletedKeys keys, [SiloClock] TimeProvider time)
 {
     /// <summary>A merge can take hours, so the caller receives empty responses meanwhile.</summary>
     private static readonly TimeSpan SignOfLife = TimeSpan.FromSeconds(1);
@@ -100,13 +108,14 @@ internal sealed class ClusterCompaction(ILocalReplicas host, ISiloTransport tran
         }
     }
 
-    /// <summary>A replica that lags behind a deletion would keep the value.</summary>
+    /// <summary>A replica that lags behind a deletion would keep the value. A feed would keep the key.</summary>
     private async Task CatchUpAsync(RaftGroup group, CancellationToken cancellationToken)
     {
         var isShard = group.Replica?.Options.Set is not null;
         try
         {
             await group.ReadBarrierAsync(cancellationToken).ConfigureAwait(false);
+            await keys.PurgeAsync(group, cancellationToken).ConfigureAwait(false);
         }
         catch (RaftException error)
         {

@@ -34,6 +34,7 @@ internal static class AccessScans
             {
                 ValuesAfter = paged.ValuesAfter,
                 SmallBytes = paged.SmallBytes,
+                WaitSeconds = paged.WaitSeconds,
                 PastFences = paged.PastFences && isMember,
                 Subject = paged.SubjectTable.Length > 0
                     ? new(paged.SubjectProvider, paged.SubjectTable, paged.SubjectKey.Memory)
@@ -54,7 +55,10 @@ internal static class AccessScans
         [.. reply.Rows.Select(row => new ScannedRecord(row.Key.Memory, row.Version, row.Value.Memory, row.Length))],
         reply.Counter,
         new DateTimeOffset(reply.TimeTicks, TimeSpan.Zero),
-        reply.Last);
+        reply.Last)
+    {
+        HistoryStart = reply.HistoryStart,
+    };
 
     private static RecordRange Decode(KeyRange range) => new(
         range.First.Memory, range.HasEnd ? range.End.Memory : default(ReadOnlyMemory<byte>?),
@@ -65,7 +69,7 @@ internal static class AccessScans
 
     private static ScanReply Encode(RecordPage page)
     {
-        var reply = new ScanReply { Counter = page.Counter, TimeTicks = page.Time.UtcTicks, Last = page.IsLast };
+        var reply = new ScanReply { Counter = page.Counter, TimeTicks = page.Time.UtcTicks, Last = page.IsLast, HistoryStart = page.HistoryStart };
         foreach (var (key, version, value, length) in page.Records)
         {
             RequireFits(key.Length, value.Length);

@@ -130,6 +130,8 @@ internal sealed class RemoteGroupClient(
             Ranges = { scan.Ranges.Select(Encode) },
             Paged = new() { ValuesAfter = scan.ValuesAfter, SmallBytes = scan.SmallBytes, PastFences = scan.PastFences },
         };
+        request.Paged.WaitSeconds = scan.WaitSeconds;
+        using var watch = scan.WaitSeconds > 0 ? access.EnterWatch() : null;
         if (scan.Subject is var (provider, table, key))
         {
             (request.Paged.SubjectProvider, request.Paged.SubjectTable) = (provider, table);

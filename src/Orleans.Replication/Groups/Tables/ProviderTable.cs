@@ -33,6 +33,7 @@ namespace Orleans.Replication.Groups.Tables;
 /// sites             peer id
 /// token-floor       0
 /// indexes           0 | name, for a header; or 1 | name | kind | key
+/// feeds             0 | name, for a header; or 1 | name | kind | index | grain key
 /// expiry            provider | grain type | state name
 /// member-rules      peer id
 /// </code>

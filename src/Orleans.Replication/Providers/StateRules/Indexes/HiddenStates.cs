@@ -4,11 +4,11 @@ using Orleans.Replication.Cluster.Sites;
 
 namespace Orleans.Replication.Providers.StateRules.Indexes;
 
-/// <summary>Why an index may lack states that grains have stored.</summary>
+/// <summary>Why an index or a feed may lack states that grains have stored.</summary>
 /// <param name="IsCertain">False if a wrapper of the storage may still pass them on.</param>
 internal sealed record Diversion(string Reason, bool IsCertain);
 
-/// <summary>Finds out whether the grains of this silo store an indexed state where its index looks for it.</summary>
+/// <summary>Finds out whether the grains of this silo store a state where its index or its feed looks for it.</summary>
 internal sealed class HiddenStates
 {
     private readonly Dictionary<DeclaredState, ProviderProbe> _probes = [];
@@ -16,7 +16,7 @@ internal sealed class HiddenStates
     /// <remarks>It is created before any grain, so that each read of a state counts.</remarks>
     public HiddenStates(DeclaredRules own, GrainClasses classes, IServiceProvider services)
     {
-        foreach (var state in own.Indexes.Select(index => index.State))
+        foreach (var state in own.Indexes.Select(index => index.State).Concat(own.Feeds.Select(feed => feed.State)))
         {
             var source = state.Source;
             if (classes.Find(source.GrainType) is null || services.GetKeyedService<ProviderProbe>(source.Provider) is not { } probe)
@@ -26,8 +26,9 @@ internal sealed class HiddenStates
         }
     }
 
+    /// <param name="reader">"index" or "feed".</param>
     /// <returns>Null if they do.</returns>
-    public async Task<Diversion?> FindAsync(DeclaredState state, CancellationToken cancellationToken)
+    public async Task<Diversion?> FindAsync(DeclaredState state, string reader, CancellationToken cancellationToken)
     {
         var (type, name, provider) = (state.Source.GrainType, state.Source.StateName, state.Source.Provider);
         if (!_probes.TryGetValue(state, out var probe) || !probe.HasOther || probe.States.HasArrived(type, name))
@@ -35,16 +36,16 @@ internal sealed class HiddenStates
         if (probe.OrleansProvider is { } other)
         {
             return new(
-                $"Grains get {other} in place of '{provider}', so the index lacks their states. The last registration with a "
-                + "name wins. Remove the other one, or the index.",
+                $"Grains get {other} in place of '{provider}', so the {reader} lacks their states. The last registration with a "
+                + $"name wins. Remove the other one, or the {reader}.",
                 IsCertain: true);
         }
 
         if (await probe.FindRenamedAsync(type, name, cancellationToken).ConfigureAwait(false) is var (storedType, storedName))
         {
             return new(
-                $"A wrapper of '{provider}' stores the {state.Source} as '{storedName}' of '{storedType}', so the index lacks "
-                + "those states. Let the wrapper keep both names, or remove the index.",
+                $"A wrapper of '{provider}' stores the {state.Source} as '{storedName}' of '{storedType}', so the {reader} lacks "
+                + $"those states. Let the wrapper keep both names, or remove the {reader}.",
                 IsCertain: true);
         }
 

@@ -8,6 +8,7 @@ using Orleans.Replication.Jobs;
 using Orleans.Replication.Model;
 using Orleans.Replication.Raft;
 using Orleans.Runtime;
+using static Orleans.Replication.Providers.StateRules.Indexes.DerivedTable;
 using static Orleans.Replication.Providers.StateRules.Indexes.IndexTable;
 
 namespace Orleans.Replication.Providers.StateRules.Indexes;

@@ -18,7 +18,7 @@ internal enum IndexPhase : byte
     Dropped = 3,
 }
 
-/// <summary>The record of an index in a group: <c>format | source | codec | phase | states done | next key</c>.</summary>
+/// <summary>The record of an index or a feed in a group: <c>format | source | codec | phase | states done | next key</c>.</summary>
 /// <param name="Codec">The <see cref="KeyCodec.Name"/> of its keys.</param>
 internal sealed record IndexHeader(string Name, StateSource Source, string Codec, IndexPhase Phase)
 {
@@ -53,6 +53,22 @@ internal sealed record IndexHeader(string Name, StateSource Source, string Codec
         new IndexKeys(name).Header is var key && table.TryGet(key, out var record)
             ? Decode(key, record.Value, record.Version)
             : null;
+
+    /// <summary>Reads a header linearizably. Returns null also if the answering silo is too old to have the table.</summary>
+    public static async Task<IndexHeader?> FindAsync(IGroupClient group, string table, string name, CancellationToken cancellationToken)
+    {
+        var key = new IndexKeys(name).Header;
+        try
+        {
+            return await group.FindAsync(table, key, cancellationToken).ConfigureAwait(false) is { } record
+                ? Decode(key, record.Value, record.Version)
+                : null;
+        }
+        catch (ReplicationConfigurationException error) when (error.Message.Contains($"no table '{table}'", StringComparison.Ordinal))
+        {
+            return null;
+        }
+    }
 
     public static List<IndexHeader> AllIn(Raft.IStateReader table) =>
         [.. table.Scan(IndexKeys.Headers).Select(row => Decode(row.Key.Span, row.Value.Value, row.Value.Version))];

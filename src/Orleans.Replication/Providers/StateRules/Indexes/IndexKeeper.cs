@@ -6,7 +6,7 @@ using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Jobs;
 using Orleans.Replication.Model;
 using Orleans.Replication.Raft;
-using Orleans.Replication.Raft.StateMachine;
+using static Orleans.Replication.Providers.StateRules.Indexes.DerivedTable;
 using static Orleans.Replication.Providers.StateRules.Indexes.IndexTable;
 
 namespace Orleans.Replication.Providers.StateRules.Indexes;
@@ -16,27 +16,12 @@ namespace Orleans.Replication.Providers.StateRules.Indexes;
 /// so the target of a move indexes the states as they arrive.
 /// </summary>
 internal sealed partial class IndexKeeper(
-    DeclaredRules own, SiloRules silos, StatePlaces places, HiddenStates hidden, [SiloClock] TimeProvider time,
+    DeclaredRules own, SiloRules silos, StatePlaces places, HiddenStates hidden, DerivedSteps steps, [SiloClock] TimeProvider time,
     ILoggerFactory loggers) : IJobSource
 {
-    /// <summary>
-    /// The size of the states in one step. All writes of the group wait while the leader deserializes them.
-    /// </summary>
-    private const int StepBytes = 512 << 10;
-
-    private const int StepRecords = 1024;
-
-    /// <summary>A step passes at most this many records of other states.</summary>
-    private const int MaxPassed = 4096;
-
     private static readonly TimeSpan RetryPause = TimeSpan.FromSeconds(2);
 
     private readonly ILogger _logger = loggers.CreateLogger(LogCategories.StateRules);
-
-    /// <summary>
-    /// The steps that run on this silo. Each pauses as long as all of them take, so many shards share the time.
-    /// </summary>
-    private int _steps;
 
     public string Name => "indexes";
 
@@ -51,33 +36,6 @@ internal sealed partial class IndexKeeper(
 
     private static string SubjectOf(string index) =>
         StateTrigger.NameIn(index) is { } trigger ? $"The index of trigger '{trigger}'" : $"Index '{index}'";
-
-    /// <summary>
-    /// Returns the next step of a build. The header was read first, so each state that the scan misses was written
-    /// after the index was created, and has its entries.
-    /// </summary>
-    private static Command NextFill(RaftGroup group, IndexHeader header)
-    {
-        var (source, table) = (header.Source, group.GetReader(header.Source.Layout.Table));
-        var rows = new[] { source.Prefix, source.RowsPrefix }.OfType<byte[]>().Order(ByteKeyComparer.Instance)
-            .Select(prefix => RecordRange.Prefix(prefix))
-            .SelectMany(range => table.ScanRange(
-                header.Next.Span.SequenceCompareTo(range.First.Span) > 0 ? header.Next : range.First, range.End));
-        var (keys, bytes, keyBytes, passed) = (new List<byte[]>(), 0L, 0, 0);
-        foreach (var (key, record) in rows)
-        {
-            if (bytes >= StepBytes || keys.Count == StepRecords || passed == MaxPassed
-                || keyBytes >= group.Settings.MaxCommandBytes / 4)
-                return ToCommand(header, StepKind.Fill, key.Span, keys);
-            passed++;
-            if (!source.IsState(key.Span) && !source.IsRow(key.Span))
-                continue;
-            keys.Add(key.ToArray());
-            (bytes, keyBytes) = (bytes + record.Value.Length, keyBytes + key.Length);
-        }
-
-        return ToCommand(header, StepKind.Fill, default, keys);
-    }
 
     /// <summary>
     /// Returns a step that makes the queries of all processes fail: it skips a state without a grain. A leader that finds
@@ -99,7 +57,7 @@ internal sealed partial class IndexKeeper(
     private async Task RunAsync(JobRun run, string name)
     {
         var (group, declared) = (run.Group, Array.Find(own.Indexes, index => index.Index.Name == name));
-        var diversion = declared is null ? null : await hidden.FindAsync(declared.State, run.Ended).ConfigureAwait(false);
+        var diversion = declared is null ? null : await hidden.FindAsync(declared.State, "index", run.Ended).ConfigureAwait(false);
         while (true)
         {
             switch (IndexHeader.Find(group, name))
@@ -110,25 +68,26 @@ internal sealed partial class IndexKeeper(
                     var created = new IndexHeader(name, declared.State.Source, declared.Index.Codec.Name, IndexPhase.Building);
                     if (obstacle is not null)
                         return;
-                    await StepAsync(run, () => ToCommand(created, StepKind.Create, created.Encode())).ConfigureAwait(false);
+                    await steps.RunAsync(run, () => ToCommand(created, StepKind.Create, created.Encode())).ConfigureAwait(false);
                     break;
                 case { Phase: IndexPhase.Dropped } header:
-                    await EraseAsync(run, header).ConfigureAwait(false);
+                    LogDropped(name, group.Name);
+                    await steps.EraseAsync(run, TableName, header).ConfigureAwait(false);
                     break;
                 case { } header when header.Id != declared?.Id:
                     run.Report(declared is null ? null : "Other silos declare another index with this name. Finish the rollout.");
                     if (!silos.IsUndeclared(header.Id))
                         return;
-                    await StepAsync(run, () => ToCommand(header, StepKind.Drop)).ConfigureAwait(false);
+                    await steps.RunAsync(run, () => ToCommand(header, StepKind.Drop)).ConfigureAwait(false);
                     break;
                 case { } header when diversion is { IsCertain: true } && !IsBlocked(group, header):
-                    await StepAsync(run, () => Block(header, diversion.Reason)).ConfigureAwait(false);
+                    await steps.RunAsync(run, () => Block(header, diversion.Reason)).ConfigureAwait(false);
                     break;
                 case { Phase: IndexPhase.Ready } when diversion is { IsCertain: true }:
                     run.Report($"Queries fail. {diversion.Reason}");
                     return;
                 case { Phase: IndexPhase.Building } header:
-                    await StepAsync(run, () => NextFill(group, header)).ConfigureAwait(false);
+                    await steps.FillAsync(run, TableName, header).ConfigureAwait(false);
                     run.Report(null);
                     if (IndexHeader.Find(group, name) is { Phase: IndexPhase.Ready, Done: > 0 and var done })
                         LogBuilt(name, group.Name, done);
@@ -140,17 +99,6 @@ internal sealed partial class IndexKeeper(
                     return;
             }
         }
-    }
-
-    private async Task EraseAsync(JobRun run, IndexHeader header)
-    {
-        LogDropped(header.Name, run.Group.Name);
-
-        // Without the key of the last step, each one would have to pass all deleted records.
-        ReadOnlyMemory<byte> from = default;
-        do
-            from = (await StepAsync(run, () => ToCommand(header, StepKind.Erase, from.Span)).ConfigureAwait(false)).Payload;
-        while (!from.IsEmpty);
     }
 
     /// <summary>Goes through the skipped records once. Only those that can be indexed now cause a write.</summary>
@@ -181,7 +129,7 @@ internal sealed partial class IndexKeeper(
             for (var done = 0; done < repaired.Count;)
             {
                 var step = ToCommand(header, StepKind.Retry, default, repaired.Skip(done));
-                if (await StepAsync(run, () => step).ConfigureAwait(false) is not { Status: CommandStatus.Ok } result)
+                if (await steps.RunAsync(run, () => step).ConfigureAwait(false) is not { Status: CommandStatus.Ok } result)
                     return;
                 done += (int)FieldReader.Record(result.Payload).Int64();
             }
@@ -193,20 +141,6 @@ internal sealed partial class IndexKeeper(
         }
 
         run.Report(DescribeSkipped(group, header) ?? doubt);
-    }
-
-    private async Task<CommandResult> StepAsync(JobRun run, Func<Command> create)
-    {
-        var running = Interlocked.Increment(ref _steps);
-        try
-        {
-            return await run.PaceAsync(() => run.Client.ProposeAsync(create(), run.Ended).AsTask(), running)
-                .ConfigureAwait(false);
-        }
-        finally
-        {
-            Interlocked.Decrement(ref _steps);
-        }
     }
 
     [LoggerMessage(Level = LogLevel.Information,

@@ -1,6 +1,7 @@
 using System.Text;
 using Orleans.Replication.Data;
 using Orleans.Replication.Raft;
+using static Orleans.Replication.Providers.StateRules.Indexes.DerivedTable;
 using static Orleans.Replication.Providers.StateRules.Indexes.IndexTable;
 
 namespace Orleans.Replication.Providers.StateRules.Indexes;

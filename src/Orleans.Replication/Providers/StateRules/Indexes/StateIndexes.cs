@@ -1,11 +1,7 @@
 using System.Collections.Concurrent;
 using Orleans.Replication.Cluster.Migrations;
-using Orleans.Replication.Data;
 using Orleans.Replication.Groups;
-using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Model;
-using Orleans.Replication.Raft.StateMachine;
-using Orleans.Runtime;
 
 namespace Orleans.Replication.Providers.StateRules.Indexes;
 
@@ -16,12 +12,6 @@ namespace Orleans.Replication.Providers.StateRules.Indexes;
 internal sealed class StateIndexes(
     DataRoutes routes, StatePlaces places, [SiloClock] TimeProvider time, IServiceProvider services) : IStateIndexes
 {
-    /// <summary>A request of a client is limited, and a key can have kilobytes.</summary>
-    private const int MaxKeyBytesInScan = 16 << 10;
-
-    /// <summary>A client reads the catalog again after this time, so that it learns of a migration.</summary>
-    private static readonly TimeSpan MaxCatalogAge = TimeSpan.FromSeconds(1);
-
     /// <summary>A new cluster needs a moment for its indexes. So the first queries of a process wait this long.</summary>
     private static readonly TimeSpan FirstPatience = TimeSpan.FromSeconds(5);
 
@@ -29,7 +19,6 @@ internal sealed class StateIndexes(
     private readonly ConcurrentDictionary<string, long?> _firstAskedAt = new(StringComparer.Ordinal);
 
     private readonly ConcurrentDictionary<string, IndexHeader> _known = new(StringComparer.Ordinal);
-    private long _catalogReadAt;
 
     public async Task<IndexPage<TKey>> QueryAsync<TState, TKey>(
         StateIndex<TState, TKey> index, IndexQuery<TKey> query, CancellationToken cancellationToken = default)
@@ -50,8 +39,7 @@ internal sealed class StateIndexes(
             RequireSame(index, header);
             var decode = header.Source.Layout.OpenDecoder<TState>(header.Source, services);
             var (found, groups) = await ReadAsync(header, encoded, cancellationToken).ConfigureAwait(false);
-            var pages = new StatePages<TState, TKey>(
-                index, decode, (grains, maxBytes, stop) => FetchAsync(header.Source, groups, grains, maxBytes, stop));
+            var pages = new StatePages<TState, TKey>(index, decode, StateFetch.From(header.Source, groups.All, groups.Versions));
             return await pages.ReadAsync(encoded, found, cancellationToken).ConfigureAwait(false);
         }
     }
@@ -73,21 +61,9 @@ internal sealed class StateIndexes(
 
     /// <summary>Reads the header of an index in the group <c>default</c>.</summary>
     /// <exception cref="ReplicationUnavailableException">It has none.</exception>
-    public async Task<IndexHeader> FindAsync(string name, CancellationToken cancellationToken)
-    {
-        var (group, key) = (routes.ClientOf(ReplicationGroups.Default), new IndexKeys(name).Header);
-        try
-        {
-            return await group.FindAsync(IndexTable.TableName, key, cancellationToken).ConfigureAwait(false) is { } record
-                ? IndexHeader.Decode(key, record.Value, record.Version)
-                : throw Incomplete(name, IndexPart.NotCreated(group.Name));
-        }
-        catch (ReplicationConfigurationException error) when (error.Message.Contains(
-            $"no table '{IndexTable.TableName}'", StringComparison.Ordinal))
-        {
-            throw Incomplete(name, IndexPart.NotCreated(group.Name));
-        }
-    }
+    public async Task<IndexHeader> FindAsync(string name, CancellationToken cancellationToken) =>
+        await IndexHeader.FindAsync(routes.ClientOf(ReplicationGroups.Default), IndexTable.TableName, name, cancellationToken)
+            .ConfigureAwait(false) ?? throw Incomplete(name, IndexPart.NotCreated(ReplicationGroups.Default));
 
     private static ReplicationUnavailableException Incomplete(string name, string reason) =>
         new($"Index '{name}' cannot give a complete answer. {reason}");
@@ -104,48 +80,6 @@ internal sealed class StateIndexes(
                 + "Give a changed index a new name.");
         }
     }
-
-    /// <summary>Reads the records of some grains, with one scan of each group that has any.</summary>
-    /// <inheritdoc cref="RecordFetch" path="/param"/>
-    private static async Task<Dictionary<GrainId, ScannedRecord>> FetchAsync(
-        StateSource source, AskedGroups asked, IReadOnlyList<GrainId> grains, int maxBytes,
-        CancellationToken cancellationToken)
-    {
-        var (groups, versions) = asked;
-        var keys = grains.ToLookup(
-            grain => groups[groups.Count == 1 ? 0 : ShardKey.GetShard(grain, groups.Count)],
-            grain => source.KeyOf(grain.Key.AsSpan()));
-        Dictionary<GrainId, ScannedRecord> records = new(grains.Count);
-        await ForEachAsync(groups.FindAll(keys.Contains), ScanAsync, cancellationToken).ConfigureAwait(false);
-        return records;
-
-        async Task ScanAsync(IGroupClient group, CancellationToken stop)
-        {
-            var atOnce = Math.Max(1, MaxKeyBytesInScan / keys[group].Max(key => key.Length));
-            foreach (var some in keys[group].Order(ByteKeyComparer.Instance).Chunk(atOnce))
-            {
-                var scan = new RecordScan(source.Layout.Table, Array.ConvertAll(some, key => RecordRange.Key(key)))
-                {
-                    ValuesAfter = RecordScan.NoValues,
-                    SmallBytes = maxBytes,
-                    Subject = source.Sample,
-                    ConfirmedVersion = versions[group],
-                };
-                await foreach (var page in group.ScanAsync(scan, stop).ConfigureAwait(false))
-                {
-                    lock (records)
-                    {
-                        foreach (var record in page.Records)
-                            records[source.GrainOf(record.Key.Span)] = record;
-                    }
-                }
-            }
-        }
-    }
-
-    private static Task ForEachAsync(
-        List<IGroupClient> groups, Func<IGroupClient, CancellationToken, Task> use, CancellationToken cancellationToken) =>
-        groups is [var only] ? use(only, cancellationToken) : groups.ForEachAsync(use, cancellationToken);
 
     /// <summary>Repeats the first queries of this process while the index is not ready.</summary>
     private async Task<TPage> RepeatAsync<TPage>(
@@ -199,31 +133,22 @@ internal sealed class StateIndexes(
     private async Task<(FoundPositions Found, AskedGroups Groups)> ReadAsync(
         IndexHeader index, EncodedQuery query, CancellationToken cancellationToken)
     {
-        if (!routes.View.IsConfirmed || places.GroupsOf(index.Source).Count == 0
-            || (!routes.HasReplicas && time.GetElapsedTime(Volatile.Read(ref _catalogReadAt)) > MaxCatalogAge))
-        {
-            var began = time.GetTimestamp();
-            await routes.RefreshAsync(cancellationToken).ConfigureAwait(false);
-            Volatile.Write(ref _catalogReadAt, began);
-        }
-
+        var groups = await places.LocateAsync(index.Source, cancellationToken).ConfigureAwait(false);
         var (positions, isPartial) = (new List<List<byte[]>>(), false);
         Dictionary<IGroupClient, long> versions = [];
         Accept(places.FindObstacle(index.Source));
-        var groups = places.GroupsOf(index.Source).Select(routes.ClientOf).ToList();
         if (groups.Count == 0)
             throw Incomplete(index.Name, $"The catalog lacks '{index.Source.Provider}'.");
-        routes.RequireHome(index.Source.Provider, index.Source.GrainType, groups[0].Name);
 
         // A waiting row and its state can be in different shards. One read could miss both while the grain takes the row.
         if (groups.Count > 1 && MoveMark.In(routes, index.Source.Provider).Exists)
-            await ForEachAsync(groups, (group, stop) => AddAsync(group, null, stop), cancellationToken).ConfigureAwait(false);
+            await groups.ForEachAsync((group, stop) => AddAsync(group, null, stop), cancellationToken).ConfigureAwait(false);
         var range = index.Keys.Entries(query.First, query.End) with
         {
             MaxRecords = query.ShareOf(groups.Count),
             IsDescending = query.Descending,
         };
-        await ForEachAsync(groups, (group, stop) => AddAsync(group, range, stop), cancellationToken).ConfigureAwait(false);
+        await groups.ForEachAsync((group, stop) => AddAsync(group, range, stop), cancellationToken).ConfigureAwait(false);
         return (query.Merge(positions, isPartial), new(groups, versions));
 
         async Task AddAsync(IGroupClient group, RecordRange? entries, CancellationToken stop)
