@@ -1,4 +1,5 @@
 using Microsoft.Extensions.DependencyInjection;
+using Orleans.Metadata;
 using Orleans.Replication.Cluster.Administration;
 using Orleans.Replication.Cluster.Sites;
 using Orleans.Replication.Data;
@@ -10,7 +11,7 @@ namespace Orleans.Replication.Hosting;
 
 /// <inheritdoc cref="IDeclaredStates"/>
 internal sealed class DeclaredStates(
-    GrainClasses classes, IEnumerable<ProviderClaim> providers, IServiceProviderIsKeyedService registered)
+    GrainClasses classes, IEnumerable<ProviderClaim> providers, IServiceProviderIsKeyedService registered, GrainTypeResolver types)
     : IDeclaredStates
 {
     private readonly GrainClaims _claims = new(providers.Select(provider => provider.Name).ToHashSet(), registered);
@@ -21,6 +22,9 @@ internal sealed class DeclaredStates(
         .AddSingleton<IDeclaredStates, DeclaredStates>().AddSingleton<DataUsage>().AddSingleton<IDataRequests, DataRequests>();
 
     public bool HasClass(GrainType grainType) => FindClass(grainType) is not null;
+
+    public Type? FindLoadedClass(GrainType grainType) => FindClass(grainType)
+        ?? (classes.Loaded.Where(one => !one.IsGenericType && types.GetGrainType(one) == grainType).ToList() is [var only] ? only : null);
 
     public GrainKeys KeysOf(GrainType grainType) => new(FindClass(grainType));
 

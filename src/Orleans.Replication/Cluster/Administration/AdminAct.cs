@@ -44,6 +44,8 @@ internal sealed record AdminAct(OperatorRole Role, string Action, string Object)
             Entries(
                 read.HasName ? read.Name : null, GrainOf(read.ExactGrain, read.Grain), read.GrainType, read.KeyPrefix,
                 read.Provider)),
+        { Tables: not null } => Read("list", "the tables for sql"),
+        { Rows: { } rows } => Read("sql", Entries(rows.StateName, "", rows.GrainType, rows.KeyPrefix, "")),
         { Decode: not null } => Read("decode", "values of a backup"),
         { Import: { } import } => Of(import),
         { ImportUnchanged: { } import } => Of(import),

@@ -10,6 +10,9 @@ internal interface IDeclaredStates
 {
     bool HasClass(GrainType grainType);
 
+    /// <summary>Returns the class of a grain type, also one that this silo has in its program but does not host; null if it has none.</summary>
+    Type? FindLoadedClass(GrainType grainType);
+
     GrainKeys KeysOf(GrainType grainType);
 
     /// <summary>Returns what a grain class declares; nothing if this silo lacks the class.</summary>

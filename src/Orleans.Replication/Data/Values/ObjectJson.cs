@@ -151,7 +151,7 @@ internal sealed class ObjectJson(JsonSerializerSettings orleans)
     }
 
     /// <summary>Stops at a property that returns a new object of its own type, before the stack overflows.</summary>
-    private sealed class ShallowWriter(TextWriter text, JsonView view) : JsonTextWriter(text)
+    internal sealed class ShallowWriter(TextWriter text, JsonView view) : JsonTextWriter(text)
     {
         private const int MaxDepth = 128;
 

@@ -1,0 +1,156 @@
+using System.Globalization;
+using System.Reflection;
+using Newtonsoft.Json;
+using Newtonsoft.Json.Converters;
+using Newtonsoft.Json.Serialization;
+using Orleans.Replication.Serialization.Classes;
+using Orleans.Replication.Serialization.Contracts;
+using Orleans.Replication.Serialization.Json;
+
+namespace Orleans.Replication.Data;
+
+/// <summary>
+/// Finds the members of a class that one serializer stores. A member has its name in C#, so a row is the same with each serializer.
+/// A getter that computes its value is left out. Not thread-safe.
+/// </summary>
+internal sealed class PlainMembers
+{
+    private readonly bool _isBinary;
+    private readonly KnownClasses _classes;
+    private readonly IContractResolver _contracts;
+
+    /// <summary>Runs the application's converters; null unless the provider has Orleans' JSON serializer.</summary>
+    private readonly JsonSerializer? _converting;
+
+    /// <param name="isBinary">True for Orleans' binary serializer.</param>
+    /// <param name="json">The settings of Orleans' JSON serializer; null for any other one.</param>
+    public PlainMembers(bool isBinary, JsonSerializerSettings? json, KnownClasses classes)
+    {
+        _isBinary = isBinary;
+        _classes = classes;
+        _contracts = (json is null ? null : JsonContracts.FindOwn(json))
+            ?? new IdMembers.Resolver(new JsonProbe(json ?? new(), new DefaultContractResolver()));
+        _converting = json is null ? null : CreateSerializer(json, _contracts);
+    }
+
+    public static PlainMember[] OfTuple(Type type) => Name(
+        type.GetMembers(BindingFlags.Instance | BindingFlags.Public).Where(member => member is FieldInfo or PropertyInfo), items: null);
+
+    public bool HasSubclasses(Type type) =>
+        !type.IsSealed && (_isBinary ? _classes.SubclassesOf(type) : _classes.JsonSubclassesOf(type)).Any();
+
+    public bool StoresMembersOfCollection(Type type) => _isBinary && StoredMembers.Of(type) is { All: [_, ..] };
+
+    /// <summary>Returns the function that writes a type as the application's converter does; null if it has none.</summary>
+    public Func<object, string>? FindConverter(Type type)
+    {
+        if (_converting is null || type.IsAbstract || type == typeof(object))
+            return null;
+        var converter = _contracts.ResolveContract(type).Converter ?? _converting.Converters.FirstOrDefault(one => one.CanConvert(type));
+        return converter is { CanWrite: true } && StoredMembers.IsOfApplication(converter.GetType()) ? Convert : null;
+    }
+
+    /// <param name="items">The items of a collection that also has members.</param>
+    public ObjectShape Describe(Type type, PlainMember? items = null)
+    {
+        if (type.IsInterface || type == typeof(object))
+            return new([], IsOpaque: true);
+        if (_isBinary && StoredMembers.Of(type) is { All: [_, ..] all })
+            return new(Name(all.Select(one => one.Member).Where(member => !IsNotSerialized(member)), items), IsOpaque: false);
+
+        // The ids of a generated serializer can also follow from the public properties.
+        var isKnown = StoredMembers.IsOfApplication(type) && (!_isBinary || StoredMembers.Of(type) is not null);
+        if (_contracts.ResolveContract(type) is not JsonObjectContract contract)
+            return new(Name(FieldsOf(type), items), IsOpaque: true);
+        var visible = JsonMember.Of(contract).Where(IsStored).Select(member => member.Declared).Union(OthersIn(type)).ToList();
+        var isHidden = visible.Count == 0 && (!isKnown || (!_isBinary && _converting is null));
+        return new(Name(isHidden ? FieldsOf(type) : visible, items), IsOpaque: !isKnown || isHidden);
+    }
+
+    private static JsonSerializer CreateSerializer(JsonSerializerSettings settings, IContractResolver contracts)
+    {
+        var serializer = JsonSerializer.CreateDefault(settings);
+        serializer.ContractResolver = contracts;
+        serializer.TypeNameHandling = TypeNameHandling.None;
+        serializer.PreserveReferencesHandling = PreserveReferencesHandling.None;
+        serializer.ReferenceLoopHandling = ReferenceLoopHandling.Error;
+        serializer.DefaultValueHandling = DefaultValueHandling.Include;
+        serializer.NullValueHandling = NullValueHandling.Include;
+        serializer.Converters.Add(new StringEnumConverter());
+        return serializer;
+    }
+
+    private static bool IsStored(JsonMember member) => !IsIgnored(member.Declared)
+        && (member.HoldsValue || member.HasOwnField || Getters.FindField(member) is not null);
+
+    /// <summary>The contracts know only the attributes of Newtonsoft.Json. A provider may use System.Text.Json instead.</summary>
+    private static bool IsIgnored(MemberInfo member) =>
+        member.GetCustomAttribute<System.Text.Json.Serialization.JsonIgnoreAttribute>()
+            is { Condition: System.Text.Json.Serialization.JsonIgnoreCondition.Always }
+        && !member.IsDefined(typeof(IdAttribute));
+
+    private static bool IsNotSerialized(MemberInfo member) => member.IsDefined(typeof(NonSerializedAttribute));
+
+    /// <summary>Returns the stored members that a contract does not list.</summary>
+    private static IEnumerable<MemberInfo> OthersIn(Type type) =>
+        from level in LevelsOf(type)
+        from member in level.GetMembers(StoredMembers.Own)
+        where member is FieldInfo or PropertyInfo { CanRead: true }
+        where member.IsDefined(typeof(JsonExtensionDataAttribute))
+            || member.IsDefined(typeof(System.Text.Json.Serialization.JsonIncludeAttribute))
+        select member;
+
+    private static IEnumerable<MemberInfo> FieldsOf(Type type) =>
+        from level in LevelsOf(type)
+        from field in level.GetFields(StoredMembers.Own)
+        where !IsNotSerialized(field)
+        select (MemberInfo)field;
+
+    /// <summary>A base class comes first.</summary>
+    private static IEnumerable<Type> LevelsOf(Type? type) => type is null ? [] : LevelsOf(type.BaseType).Append(type);
+
+    private static PlainMember[] Name(IEnumerable<MemberInfo> members, PlainMember? items)
+    {
+        var taken = new HashSet<string>(StateRows.OwnNames, StringComparer.OrdinalIgnoreCase);
+        List<PlainMember> named = [];
+
+        // The members of a base class come first. So they have the same names in each subclass.
+        foreach (var member in members.OrderBy(member => LevelsOf(member.DeclaringType).Count()))
+        {
+            var type = (member as FieldInfo)?.FieldType ?? ((PropertyInfo)member).PropertyType;
+            if (type.IsByRefLike || type.IsPointer || type.IsAssignableTo(typeof(Delegate)))
+                continue;
+            Func<object, object?> getter = member is FieldInfo field ? field.GetValue : ((PropertyInfo)member).GetValue;
+            named.Add(new(Claim(NameOf(member)), type, getter));
+        }
+
+        if (items is not null)
+            named.Add(new(Claim(items.Name), items.Type, items.ValueIn));
+        return [.. named];
+
+        string Claim(string wanted)
+        {
+            var name = wanted;
+            for (var number = 2; !taken.Add(name); number++)
+                name = string.Create(CultureInfo.InvariantCulture, $"{wanted}_{number}");
+            return name;
+        }
+    }
+
+    /// <summary>A private field, such as <c>_total</c>, gets the name of the property that shows it.</summary>
+    private static string NameOf(MemberInfo member)
+    {
+        if (member is not FieldInfo { IsPublic: false })
+            return member.Name;
+        var property = Array.Find(member.DeclaringType!.GetProperties(StoredMembers.Own), one => MemberNames.AreSame(member.Name, one.Name));
+        return property?.Name ?? (MemberNames.Plain(member.Name).Split('>')[0] is [_, ..] plain ? plain : member.Name);
+    }
+
+    private string Convert(object value)
+    {
+        using var text = new StringWriter(CultureInfo.InvariantCulture);
+        using (var writer = new ObjectJson.ShallowWriter(text, JsonView.Public))
+            _converting!.Serialize(writer, value);
+        return text.ToString();
+    }
+}

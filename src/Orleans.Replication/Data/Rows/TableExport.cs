@@ -1,0 +1,106 @@
+using System.Buffers;
+using System.Reflection;
+using System.Text.Json;
+using Orleans.Replication.Cluster.Messages;
+using Orleans.Replication.Groups;
+using Orleans.Replication.Network.Rpc;
+using Orleans.Replication.Raft;
+
+namespace Orleans.Replication.Data;
+
+/// <summary>Writes the rows of one table for <c>orleans-replication sql</c>, in constant memory. Lives for one request.</summary>
+/// <param name="services">The silo's services.</param>
+internal sealed class TableExport(DataMap map, DataRoutes routes, IDeclaredStates declared, IServiceProvider services)
+{
+    private const int ChunkBytes = 128 << 10;
+
+    private readonly HashSet<(string Group, long Counter)> _moments = [];
+
+    /// <summary>Writes a line for each state that was acknowledged before the call, and is not cleared.</summary>
+    /// <exception cref="RpcException">The table or one of its states cannot be read. The rows so far are incomplete.</exception>
+    public async Task<DataReply> WriteAsync(RowsRequest request, Stream destination, CancellationToken cancellationToken)
+    {
+        var named = new StateTable { GrainType = request.GrainType, StateName = request.StateName };
+        var table = new StateTables(map, declared, services).Open(named) ?? throw new RpcException(FailureKind.Rejected, named.Problem);
+        if (declared.KeysOf(table.Source.GrainType).FindPrefixProblem(request.KeyPrefix) is { } problem && request.KeyPrefix.Length > 0)
+            throw new ArgumentException($"No key of '{request.GrainType}' can start with --prefix. {problem}");
+        var filter = new StateFilter
+        {
+            Provider = table.Provider.Name,
+            GrainType = table.Source.GrainType,
+            Name = request.StateName,
+            KeyPrefix = request.KeyPrefix,
+        };
+        var reader = new EntryReader(map, ScanAsync).Of(table.Provider);
+        await new RunningMoves(reader.Map, services).PrepareReadAsync(filter, grain: null, cancellationToken).ConfigureAwait(false);
+
+        var shown = new ShownEntries(reader, services);
+        var records = shown.ReadAsync(filter, grain: null, withValues: true, cancellationToken);
+        var reply = await WriteAsync(table, records, destination, cancellationToken).ConfigureAwait(false);
+        if (shown.UncertainRows > 0)
+        {
+            throw new RpcException(
+                FailureKind.Rejected,
+                $"{shown.UncertainRows:N0} rows of a former store may be states of this table, but their grain is not certain. A grain takes "
+                + "its row at its first call. 'state list --type sys.moved-row' shows the rows.");
+        }
+
+        reply.Rows.Moments.AddRange(_moments.Select(moment => new GroupMoment { Group = moment.Group, Counter = moment.Counter }));
+        return reply;
+    }
+
+    private async Task<DataReply> WriteAsync(
+        ReadableTable table, IAsyncEnumerable<EntryRecord> records, Stream destination, CancellationToken cancellationToken)
+    {
+        var rows = StateRows.Open(table.Source, table.StateType, services);
+        var columns = rows.CreateColumns();
+        var decode = OpenDecoder(table);
+        var reply = new DataReply { Rows = new() };
+        var lines = new ArrayBufferWriter<byte>(2 * ChunkBytes);
+        using var json = new Utf8JsonWriter(lines, StateRows.WriterOptions with { SkipValidation = true });
+        await foreach (var (entry, layout, _, record) in records.ConfigureAwait(false))
+        {
+            if (layout.IsCleared(record.Value))
+                continue;
+            object? state;
+            try
+            {
+                state = await decode(entry.Grain, record.Key, new StateRecord(record.Value, record.Version), cancellationToken)
+                    .ConfigureAwait(false);
+            }
+            catch (Exception error) when (error is not (OutOfMemoryException or OperationCanceledException or ReplicationUnavailableException))
+            {
+                throw rows.Failed(entry.Grain, error);
+            }
+
+            json.Reset();
+            rows.WriteRow(json, entry.Grain, state, columns);
+            json.Flush();
+            lines.Write("\n"u8);
+            reply.Entries++;
+            reply.Rows.LongestRowBytes = Math.Max(reply.Rows.LongestRowBytes, json.BytesCommitted);
+            if (lines.WrittenCount < ChunkBytes)
+                continue;
+            await destination.WriteAsync(lines.WrittenMemory, cancellationToken).ConfigureAwait(false);
+            lines.ResetWrittenCount();
+        }
+
+        await destination.WriteAsync(lines.WrittenMemory, cancellationToken).ConfigureAwait(false);
+        reply.Rows.Columns.AddRange(columns);
+        return reply;
+    }
+
+    private StateDecoder OpenDecoder(ReadableTable table) => (StateDecoder)typeof(RecordLayout).GetMethod(nameof(RecordLayout.OpenDecoder))!
+        .MakeGenericMethod(table.StateType)
+        .Invoke(table.Source.Layout, BindingFlags.DoNotWrapExceptions, binder: null, [table.Source, services], culture: null)!;
+
+    /// <summary>Notes which state of its group each page is from.</summary>
+    private IAsyncEnumerable<RecordPage> ScanAsync(string group, RecordScan scan, CancellationToken cancellationToken) =>
+        routes.ClientOf(group).ScanAsync(scan, cancellationToken).Select(page =>
+        {
+            // Two states of a group already show that the rows are not of one moment.
+            if (_moments.Count(moment => moment.Group == group) < 2)
+                _moments.Add((group, page.Counter));
+            return page;
+        });
+}
