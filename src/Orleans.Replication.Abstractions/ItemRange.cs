@@ -37,13 +37,31 @@ public readonly struct ItemRange<TKey>
         ? new(prefix, [.. prefix.AsSpan(0, last), (byte)(prefix[last] + 1)])
         : new(prefix, null);
 
+    /// <summary>Returns the tuples whose next part, after some encoded parts, is in this range. More parts may follow.</summary>
+    internal ItemRange<TTuple> Behind<TTuple>(byte[] prefix)
+    {
+        var first = First is null ? prefix : BoundBehind(prefix, First);
+        var end = End is null ? Of(prefix).End : BoundBehind(prefix, End);
+
+        // Without a first bound, the range begins after the highest possible tuple. So it is empty.
+        return first is null ? new(prefix, prefix) : new(first, end);
+    }
+
+    /// <summary>
+    /// Turns a bound of one part into a bound of tuples. <see cref="After"/> and <see cref="Through"/> append a 0 to their
+    /// key. That bound would lie among the tuples with this part, so it moves past all of them.
+    /// </summary>
+    /// <returns>Null if the bound is above all tuples.</returns>
+    private static byte[]? BoundBehind(byte[] prefix, byte[] bound) =>
+        bound is [.., 0] && KeyCodec.IsLongerThanKey<TKey>(bound) ? Of([.. prefix, .. bound.AsSpan(..^1)]).End : [.. prefix, .. bound];
+
     private ItemRange<TKey> NotBelow(byte[] first) => first.AsSpan().SequenceCompareTo(First) > 0 ? new(first, End) : this;
 
     private ItemRange<TKey> Below(byte[] end) => End is null || end.AsSpan().SequenceCompareTo(End) < 0 ? new(First, end) : this;
 }
 
 /// <summary>Creates an <see cref="ItemRange{TKey}"/>.</summary>
-public static class ItemRange
+public static partial class ItemRange
 {
     /// <summary>This key alone.</summary>
     public static ItemRange<TKey> Only<TKey>(TKey key) => From(key).Through(key);
@@ -62,27 +80,6 @@ public static class ItemRange
 
     /// <summary>All texts that start with a prefix, by ordinal comparison.</summary>
     public static ItemRange<string> StartsWith(string prefix) => ItemRange<string>.Of(KeyCodec.Encode(prefix)[..^1]);
-
-    /// <summary>All pairs with this first part.</summary>
-    public static ItemRange<(T1, T2)> StartsWith<T1, T2>(T1 first) => ItemRange<(T1, T2)>.Of(KeyCodec.EncodePart(first));
-
-    /// <summary>
-    /// All pairs with this first part, whose second part is in a range. <c>Within(customer, ItemRange.From(day))</c> ends
-    /// with that customer, while <c>From((customer, day))</c> goes on to all later ones.
-    /// </summary>
-    public static ItemRange<(T1, T2)> Within<T1, T2>(T1 first, ItemRange<T2> second)
-    {
-        var all = StartsWith<T1, T2>(first);
-        return new([.. all.First!, .. second.First ?? []], second.End is { } end ? [.. all.First!, .. end] : all.End);
-    }
-
-    /// <summary>All triples with this first part.</summary>
-    public static ItemRange<(T1, T2, T3)> StartsWith<T1, T2, T3>(T1 first) =>
-        ItemRange<(T1, T2, T3)>.Of(KeyCodec.EncodePart(first));
-
-    /// <summary>All triples with these first two parts.</summary>
-    public static ItemRange<(T1, T2, T3)> StartsWith<T1, T2, T3>(T1 first, T2 second) =>
-        ItemRange<(T1, T2, T3)>.Of(KeyCodec.EncodePart((first, second)));
 }
 
 /// <summary>A key, or a part of one, that sorts from the highest value to the lowest.</summary>

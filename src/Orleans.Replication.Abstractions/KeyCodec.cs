@@ -61,6 +61,22 @@ internal abstract class KeyCodec(string name)
         }
     }
 
+    /// <summary>True if the bytes are a whole key of this type, followed by more bytes.</summary>
+    public static bool IsLongerThanKey<TKey>(ReadOnlySpan<byte> bytes)
+    {
+        try
+        {
+            var reader = new Reader(bytes);
+            Of<TKey>().Read(ref reader);
+            return !reader.IsEnd;
+        }
+        catch (ArgumentException)
+        {
+            // The bytes are only the first parts of a tuple.
+            return false;
+        }
+    }
+
     /// <summary>Decodes a key without its type, by the <see cref="Name"/> of its codec. A tuple becomes a list.</summary>
     /// <returns>Null if the bytes do not fit the name.</returns>
     public static object? Show(ReadOnlySpan<char> codec, ReadOnlySpan<byte> key)
@@ -276,6 +292,8 @@ internal abstract class KeyCodec(string name)
         private ReadOnlySpan<byte> _left = key;
 
         public bool IsInverted { get; set; }
+
+        public readonly bool IsEnd => _left.IsEmpty;
 
         public byte Next()
         {
