@@ -16,13 +16,13 @@ internal static class MyOrders
     /// <param name="customer">The customer who has signed in. Never take it from the request.</param>
     /// <param name="since">Older orders are left out.</param>
     /// <param name="continuation">Null for the first page. It may come from the request.</param>
-    public static async Task<(List<Receipt> Orders, string? Continuation, int Total)> ReadAsync(
+    public static async Task<(List<Receipt> Orders, string? Continuation, long Total)> ReadAsync(
         IStateIndexes indexes, string customer, DateTimeOffset since, string? continuation)
     {
         var mine = ItemRange.Within(customer, ItemRange.From(since));
         var page = await indexes.QueryStatesAsync(
             ByDate, new() { Range = mine, Descending = true, Limit = 20, Continuation = continuation });
-        var total = await indexes.FindAsync(ByDate, mine).Take(1000).CountAsync();
+        var total = await indexes.CountAsync(ByDate, mine);
         return ([.. page.Hits.Select(hit => hit.State)], page.Continuation, total);
     }
 

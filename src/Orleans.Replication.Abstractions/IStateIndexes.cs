@@ -43,6 +43,43 @@ public interface IStateIndexes
     Task<StatePage<TState, TKey>> QueryStatesAsync<TState, TKey>(
         StateIndex<TState, TKey> index, IndexQuery<TKey> query, CancellationToken cancellationToken = default)
         where TKey : notnull => throw new NotSupportedException($"{GetType()} does not implement {nameof(QueryStatesAsync)}.");
+
+    /// <summary>
+    /// Counts the hits in a range: a grain counts once for each of its keys in it. The count has the effect of every write
+    /// that was acknowledged before the call. The replicas count, and send only numbers.
+    /// </summary>
+    /// <remarks>
+    /// Each group or shard is counted at one moment. The time grows with the number of hits, and has no limit while the
+    /// replicas make progress. An implementation that lacks this method counts the pages of <see cref="QueryAsync"/>.
+    /// </remarks>
+    /// <param name="index">The index.</param>
+    /// <param name="range">The keys. Default: all.</param>
+    /// <param name="cancellationToken">Ends the counting, also in the replicas.</param>
+    /// <exception cref="ReplicationUnavailableException">
+    /// The count would be incomplete, for example while the index is built. The message has the reason.
+    /// </exception>
+    /// <exception cref="ReplicationConfigurationException">The cluster has another index with this name.</exception>
+    Task<long> CountAsync<TState, TKey>(
+        StateIndex<TState, TKey> index, ItemRange<TKey> range = default, CancellationToken cancellationToken = default)
+        where TKey : notnull => this.FindAsync(index, range, cancellationToken).LongCountAsync(cancellationToken).AsTask();
+
+    /// <summary>Like <see cref="CountAsync"/>, but returns the number of grains for each key in the range.</summary>
+    /// <returns>The keys that at least one grain has, in the order of the index.</returns>
+    /// <inheritdoc cref="CountAsync" path="/remarks|/param|/exception"/>
+    /// <exception cref="InvalidOperationException">The range has more than 10,000 different keys.</exception>
+    async Task<IReadOnlyDictionary<TKey, long>> CountByKeyAsync<TState, TKey>(
+        StateIndex<TState, TKey> index, ItemRange<TKey> range = default, CancellationToken cancellationToken = default)
+        where TKey : notnull
+    {
+        Dictionary<TKey, long> counts = [];
+        await foreach (var hit in this.FindAsync(index, range, cancellationToken).ConfigureAwait(false))
+        {
+            counts[hit.Key] = counts.GetValueOrDefault(hit.Key) + 1;
+            StateIndex.RequireFewKeys(index.Name, counts.Count);
+        }
+
+        return counts;
+    }
 }
 
 /// <summary>Selects a page of an index.</summary>
@@ -128,10 +165,20 @@ public sealed record StatePage<TState, TKey>(
 public readonly record struct StateHit<TState, TKey>(
     [property: Id(0)] TKey Key, [property: Id(1)] GrainId Grain, [property: Id(2)] TState State);
 
-/// <summary>Reads all pages of a query. Leave the loop to stop early.</summary>
+/// <summary>Reads all pages of a query, or counts one key. Leave the loop over the hits to stop early.</summary>
 public static class StateIndexExtensions
 {
     private const int PageHits = 250;
+
+    /// <summary>Counts the grains whose state has a key.</summary>
+    /// <inheritdoc cref="IStateIndexes.CountAsync" path="/remarks|/exception"/>
+    public static Task<long> CountAsync<TState, TKey>(
+        this IStateIndexes indexes, StateIndex<TState, TKey> index, TKey key, CancellationToken cancellationToken = default)
+        where TKey : notnull
+    {
+        ArgumentNullException.ThrowIfNull(indexes);
+        return indexes.CountAsync(index, ItemRange.Only(key), cancellationToken);
+    }
 
     /// <summary>Finds the grains whose state has a key.</summary>
     /// <inheritdoc cref="IStateIndexes.QueryAsync" path="/remarks|/exception"/>

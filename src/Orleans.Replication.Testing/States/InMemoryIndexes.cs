@@ -31,9 +31,31 @@ internal sealed class InMemoryIndexes(InMemoryGroup group, IServiceProvider serv
         return await pages.ReadAsync(encoded, found, cancellationToken).ConfigureAwait(false);
     }
 
+    public Task<long> CountAsync<TState, TKey>(
+        StateIndex<TState, TKey> index, ItemRange<TKey> range = default, CancellationToken cancellationToken = default)
+        where TKey : notnull => Task.FromResult(Count(index, range, byKey: false, cancellationToken).Total);
+
+    public Task<IReadOnlyDictionary<TKey, long>> CountByKeyAsync<TState, TKey>(
+        StateIndex<TState, TKey> index, ItemRange<TKey> range = default, CancellationToken cancellationToken = default)
+        where TKey : notnull =>
+        Task.FromResult<IReadOnlyDictionary<TKey, long>>(Count(index, range, byKey: true, cancellationToken).ToDictionary<TKey>());
+
+    private IndexTally Count<TState, TKey>(
+        StateIndex<TState, TKey> index, ItemRange<TKey> range, bool byKey, CancellationToken cancellationToken)
+        where TKey : notnull
+    {
+        var (found, _) = Find<TState>(index, EncodedQuery.Of(index, new IndexQuery<TKey> { Range = range }), cancellationToken);
+        var tally = new IndexTally(index.Name, byKey);
+        var keys = new IndexKeys(index.Name);
+        foreach (var position in found.All)
+            tally.Add(keys.Entry(position));
+        return tally;
+    }
+
     private StateSource SourceOf(StateIndex index) =>
         new(DataNames.Of(DataNames.States, group.Name), index.GrainType, index.StateName);
 
+    /// <returns>All positions in the range of the query, and the records of all states.</returns>
     private (FoundPositions Found, Dictionary<GrainId, ScannedRecord> Records) Find<TState>(
         StateIndex index, EncodedQuery query, CancellationToken cancellationToken)
     {
@@ -53,7 +75,7 @@ internal sealed class InMemoryIndexes(InMemoryGroup group, IServiceProvider serv
             records[source.GrainOf(key.Span)] = new(key, record.Version, record.Value, record.Value.Length);
         }
 
-        var first = query.Sort(positions.Where(position => query.Contains(position))).Take(query.ShareOf(groups: 1));
-        return (query.Merge([[.. first]], isPartial), records);
+        List<byte[]> all = [.. query.Sort(positions.Where(position => query.Contains(position)))];
+        return (new(all, Math.Min(query.Limit, all.Count), isPartial), records);
     }
 }

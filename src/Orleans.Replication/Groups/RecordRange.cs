@@ -11,6 +11,9 @@ internal readonly record struct RecordRange(ReadOnlyMemory<byte> First, ReadOnly
     /// <summary>True to begin at the end. Only for a <see cref="RecordScan"/> that is not continued.</summary>
     public bool IsDescending { get; init; }
 
+    /// <summary>Set to count the records. Only for a <see cref="RecordScan"/> that is not continued.</summary>
+    public RecordCounting? Counting { get; init; }
+
     /// <summary>The range of one record.</summary>
     public static RecordRange Key(ReadOnlyMemory<byte> key) => new(key, (byte[])[.. key.Span, 0]);
 

@@ -8,7 +8,7 @@ namespace Orleans.Replication.Groups;
 
 /// <summary>Reads any number of records of a table from one state of a group, in pages of limited size.</summary>
 /// <param name="Table">The table.</param>
-/// <param name="Ranges">The ranges, sorted and without overlap.</param>
+/// <param name="Ranges">The ranges, without overlap. They are read in this order. To continue a scan, they must be sorted.</param>
 internal sealed record RecordScan(string Table, IReadOnlyList<RecordRange> Ranges)
 {
     /// <summary>The size at which a page ends. A larger record has a page of its own.</summary>
@@ -108,7 +108,7 @@ internal sealed record RecordScan(string Table, IReadOnlyList<RecordRange> Range
             cancellationToken.ThrowIfCancellationRequested();
 
             // The disk is read on this thread. Other work gets its turn after each page, unless a short one ends the scan.
-            if (pages.Current is not { IsLast: true, Records.Count: <= ShortPageRecords })
+            if (pages.Current is not { IsLast: true, ReadRecords: <= ShortPageRecords })
                 await Task.Yield();
         }
     }
@@ -119,6 +119,7 @@ internal sealed record RecordScan(string Table, IReadOnlyList<RecordRange> Range
         var table = PastFences ? pin.Table(Table) : ReplacedRecords.Of(pin, Table);
         var start = pin.HistoryStart;
         List<ScannedRecord> records = [];
+        List<RecordCount> counts = [];
         var bytes = 0L;
         foreach (var range in Ranges)
         {
@@ -129,20 +130,26 @@ internal sealed record RecordScan(string Table, IReadOnlyList<RecordRange> Range
                 var isWanted = stored.Version > ValuesAfter || value.Length <= SmallBytes;
                 var record = new ScannedRecord(key, stored.Version, isWanted ? value : default, value.Length);
 
-                // Values that are left out count a little too, so that no page takes long to read.
+                // Values that are left out count a little too, so that no page takes long to read. Counted records
+                // fill a page like returned ones. So a long count reports its progress, and lets other work run.
                 var size = key.Length + Math.Max(record.Value.Length, value.Length / 16) + OverheadBytes;
                 if (bytes > 0 && bytes + size > PageBytes)
                 {
-                    yield return new(records, pin.Position.Commands, pin.Position.Time, IsLast: false) { HistoryStart = start };
-                    (records, bytes) = ([], 0);
+                    yield return new(records, pin.Position.Commands, pin.Position.Time, IsLast: false) { Counts = counts, HistoryStart = start };
+                    records = [];
+                    counts = [];
+                    bytes = 0;
                 }
 
-                records.Add(record);
+                if (range.Counting is { } counting)
+                    counting.Add(counts, key);
+                else
+                    records.Add(record);
                 bytes += size;
             }
         }
 
-        yield return new(records, pin.Position.Commands, pin.Position.Time, IsLast: true) { HistoryStart = start };
+        yield return new(records, pin.Position.Commands, pin.Position.Time, IsLast: true) { Counts = counts, HistoryStart = start };
     }
 
     /// <remarks>A gate may open or close at any time, so the subject is checked before and after this.</remarks>
@@ -182,7 +189,7 @@ internal sealed record RecordScan(string Table, IReadOnlyList<RecordRange> Range
 internal readonly record struct RecordName(string Provider, string Table, ReadOnlyMemory<byte> Key);
 
 /// <summary>A part of the answer to a <see cref="RecordScan"/>.</summary>
-/// <param name="Records">The records, sorted by key.</param>
+/// <param name="Records">The records, in the order of the ranges.</param>
 /// <param name="Counter">The group's last version in the scanned state. The same in all pages.</param>
 /// <param name="Time">The group's time in that state.</param>
 /// <param name="IsLast">True if no page follows.</param>
@@ -190,6 +197,12 @@ internal sealed record RecordPage(IReadOnlyList<ScannedRecord> Records, long Cou
 {
     /// <inheritdoc cref="PinnedState.HistoryStart"/>
     public long HistoryStart { get; init; }
+
+    /// <summary>The numbers of the records in ranges with a <see cref="RecordRange.Counting"/>.</summary>
+    public IReadOnlyList<RecordCount> Counts { get; init; } = [];
+
+    /// <summary>The number of records that were returned or counted.</summary>
+    public int ReadRecords => Records.Count + Counts.Sum(count => count.Records);
 }
 
 /// <summary>A record in a <see cref="RecordPage"/>.</summary>

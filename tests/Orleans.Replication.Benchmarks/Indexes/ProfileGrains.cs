@@ -188,7 +188,7 @@ internal sealed class ProfilesGrain(
         return [.. profiles];
     }
 
-    public async Task<int> Count() => await indexes.FindAsync(Profile.ByEmail, default(ItemRange<string>)).CountAsync();
+    public async Task<int> Count() => (int)await indexes.CountAsync(Profile.ByEmail);
 
     public Task Rebuild() => Task.Run(() => rules.AnswerAsync(new() { Rebuild = Profile.ByEmail.Name }, default));
 

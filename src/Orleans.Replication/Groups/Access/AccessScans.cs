@@ -58,6 +58,7 @@ internal static class AccessScans
         reply.Last)
     {
         HistoryStart = reply.HistoryStart,
+        Counts = [.. reply.Counts.Select(count => new RecordCount(count.Section.Memory, count.Rows))],
     };
 
     private static RecordRange Decode(KeyRange range) => new(
@@ -65,6 +66,7 @@ internal static class AccessScans
             (int)Math.Min(range.MaxRecords, int.MaxValue))
     {
         IsDescending = range.Descending,
+        Counting = range.Counting is { } counting ? new((int)Math.Min(counting.SkippedBytes, int.MaxValue), counting.Separator.Memory) : null,
     };
 
     private static ScanReply Encode(RecordPage page)
@@ -82,6 +84,8 @@ internal static class AccessScans
             });
         }
 
+        foreach (var (section, records) in page.Counts)
+            reply.Counts.Add(new RowCount { Section = UnsafeByteOperations.UnsafeWrap(section), Rows = records });
         return reply;
     }
 

@@ -235,6 +235,8 @@ internal sealed class RemoteGroupClient(
         encoded.Descending = range.IsDescending;
         if (range.End is { } end)
             encoded.End = UnsafeByteOperations.UnsafeWrap(end);
+        if (range.Counting is var (skippedBytes, separator))
+            encoded.Counting = new() { SkippedBytes = (uint)skippedBytes, Separator = UnsafeByteOperations.UnsafeWrap(separator) };
         return encoded;
     }
 

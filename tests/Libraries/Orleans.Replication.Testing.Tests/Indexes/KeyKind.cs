@@ -7,7 +7,7 @@ internal abstract class KeyKind
 {
     public abstract StateIndex IndexOf(string stateName);
 
-    /// <summary>Runs a random query, and compares its hits with those that LINQ finds in the states.</summary>
+    /// <summary>Runs a random query and its counts, and compares them with the hits that LINQ finds in the states.</summary>
     public abstract Task CheckAsync(
         IStateIndexes indexes, string stateName, IReadOnlyDictionary<GrainId, Specimen> states, Random random, string place);
 
@@ -25,7 +25,7 @@ internal abstract class KeyKind
         new KeyKind<(T1, T2)>(name, (specimen, grain) => [key(specimen, grain)], DrawPairRange);
 
     /// <summary>The order that the manual promises: ordinal texts, and null parts last.</summary>
-    protected static int Compare(object? one, object? other) => (one, other) switch
+    public static int Compare(object? one, object? other) => (one, other) switch
     {
         (null, _) or (_, null) => (one is null).CompareTo(other is null),
         (string text, _) => string.CompareOrdinal(text, (string)other),
@@ -37,7 +37,8 @@ internal abstract class KeyKind
         _ => throw new NotSupportedException($"{one.GetType()} has no order."),
     };
 
-    private static (ItemRange<T> Range, Func<T, bool> Has) DrawRange<T>(Func<T> draw, Random random)
+    /// <summary>Returns a random range, and a test for the keys in it.</summary>
+    public static (ItemRange<T> Range, Func<T, bool> Has) DrawRange<T>(Func<T> draw, Random random)
     {
         var (low, high) = (draw(), draw());
         return low is null || high is null ? (default, _ => true) : random.Next(7) switch
@@ -102,6 +103,9 @@ internal sealed class KeyKind<TKey>(
             found.SequenceEqual(expected, EqualityComparer<IndexHit<TKey>>.Create(
                 (one, other) => one.Grain == other.Grain && Compare(one.Key, other.Key) == 0)),
             $"{place}, {index.Name}: {string.Join(' ', found)} instead of {string.Join(' ', expected)}");
+        Assert.Equal(expected.Count, await indexes.CountAsync(index, range, Stop));
+        Assert.Equal(expected.CountBy(hit => hit.Key).Select(count => (count.Key, (long)count.Value)),
+            (await indexes.CountByKeyAsync(index, range, Stop)).Select(count => (count.Key, count.Value)));
 
         TKey DrawKey() => keysOf(Specimen.Draw(random), QueryPropertyTests.DrawGrain(random)) is [{ } key, ..] ? key : DrawKey();
 

@@ -91,6 +91,9 @@ internal sealed class IndexKeys(string name)
 {
     public static readonly ReadOnlyMemory<byte> Headers = new byte[] { 0 };
 
+    /// <summary>Follows the key in an entry.</summary>
+    private static readonly ReadOnlyMemory<byte> KeyEnd = new byte[] { 0, 0 };
+
     private readonly byte[] _prefix = FieldWriter.Key().Byte(1).Text(name).ToKey();
 
     public byte[] Header => [0, .. Encoding.UTF8.GetBytes(name)];
@@ -100,6 +103,9 @@ internal sealed class IndexKeys(string name)
 
     /// <summary>The length of a key before its <see cref="PositionOf"/>, or before the key of its state.</summary>
     public int PrefixBytes => _prefix.Length + 1;
+
+    /// <summary>Counts the entries of each key. The section of a count is the <see cref="BoundOf"/> of its key.</summary>
+    public RecordCounting CountingByKey => new(PrefixBytes, KeyEnd);
 
     /// <summary>Returns the end of the key of an entry. All groups sort their entries by it.</summary>
     public static byte[] PositionOf(ReadOnlySpan<byte> key, ReadOnlySpan<byte> grainKey) =>
@@ -118,6 +124,9 @@ internal sealed class IndexKeys(string name)
 
         return bound;
     }
+
+    /// <summary>The inverse of <see cref="BoundOf"/>.</summary>
+    public static byte[] KeyOf(ReadOnlySpan<byte> bound) => Split([.. bound, .. KeyEnd.Span]).Key;
 
     /// <summary>The inverse of <see cref="PositionOf"/>.</summary>
     public static (byte[] Key, byte[] GrainKey) Split(ReadOnlySpan<byte> position)

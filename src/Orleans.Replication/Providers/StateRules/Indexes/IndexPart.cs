@@ -24,46 +24,85 @@ internal sealed record IndexPart(IndexHeader? Header, List<byte[]> Positions, st
     public static async Task<IndexPart> ReadAsync(
         IGroupClient group, IndexHeader index, RecordRange? entries, CancellationToken cancellationToken)
     {
-        var (head, skipped) =
-            (RecordRange.Key(index.Keys.Header), RecordRange.Prefix(index.Keys.Skipped([])) with { MaxRecords = 1 });
-        var scan = new RecordScan(IndexTable.TableName, entries is { } wanted ? [head, wanted, skipped] : [head, skipped])
-        {
-            Subject = index.Source.Sample,
-        };
-        var (header, positions, gap) = (default(IndexHeader), new List<byte[]>(), default(string));
+        var status = new Status(group.Name, index);
+        List<byte[]> positions = [];
         var counter = 0L;
         var oldest = long.MaxValue;
-        await foreach (var page in group.ScanAsync(scan, cancellationToken).ConfigureAwait(false))
+        await foreach (var page in group.ScanAsync(status.ScanWith(entries), cancellationToken).ConfigureAwait(false))
         {
             counter = page.Counter;
-            foreach (var (key, version, value, _) in page.Records)
+            foreach (var record in page.Records)
             {
-                if (key.Span.SequenceEqual(head.First.Span))
-                {
-                    header = IndexHeader.Decode(key.Span, value, version);
-                }
-                else if (key.Span.StartsWith(skipped.First.Span))
-                {
-                    gap = $"It has skipped a state. {FieldReader.Record(value).Text()}";
-                }
-                else
-                {
-                    positions.Add(key[index.Keys.PrefixBytes..].ToArray());
-                    oldest = Math.Min(oldest, version);
-                }
+                if (status.TryRead(record))
+                    continue;
+                positions.Add(record.Key[index.Keys.PrefixBytes..].ToArray());
+                oldest = Math.Min(oldest, record.Version);
             }
         }
 
-        IndexPart part = header switch
+        return new(status.Header, status.HasEntries ? positions : [], status.Gap) { Version = counter, OldestVersion = oldest };
+    }
+
+    /// <summary>Like <see cref="ReadAsync"/>, but the group counts the entries. Only one page is in memory at a time.</summary>
+    /// <param name="accept">Receives the <see cref="Gap"/> before each page is added. It throws to end the count.</param>
+    public static async Task CountAsync(
+        IGroupClient group, IndexHeader index, RecordRange entries, IndexTally tally, Action<string?> accept,
+        CancellationToken cancellationToken)
+    {
+        var status = new Status(group.Name, index);
+        var scan = status.ScanWith(entries with { Counting = tally.Counting });
+        await foreach (var page in group.ScanAsync(scan, cancellationToken).ConfigureAwait(false))
         {
-            null => new(null, [], NotCreated(group.Name)),
-            _ when header.Id != index.Id => new(null, [], $"Group '{group.Name}' has another index with this name."),
-            { Phase: IndexPhase.Ready } => new(header, positions, gap),
-            { Phase: IndexPhase.Building } => new(
-                header, positions, $"It is being built: group '{group.Name}' has read {header.Done} records. Retry later."),
-            _ => new(header, [],
-                $"Group '{group.Name}' erases it, for a rebuild or after a rollback. It returns if all silos declare it."),
+            // A silo of release 0.8.0 cannot count, and sends the entries.
+            var uncounted = page.Records.Where(record => !status.TryRead(record)).ToList();
+            accept(status.Gap);
+            if (!status.HasEntries)
+                return;
+            foreach (var record in uncounted)
+                tally.Add(record.Key);
+            foreach (var count in page.Counts)
+                tally.Add(count);
+        }
+    }
+
+    /// <summary>Finds out whether a group's entries are complete, from its header and its first skipped state.</summary>
+    private sealed class Status(string group, IndexHeader index)
+    {
+        private readonly RecordRange _head = RecordRange.Key(index.Keys.Header);
+        private readonly RecordRange _skipped = RecordRange.Prefix(index.Keys.Skipped([])) with { MaxRecords = 1 };
+        private IndexHeader? _stored;
+        private string? _skipReason;
+
+        public IndexHeader? Header => _stored?.Id == index.Id ? _stored : null;
+
+        /// <summary>False if the entries are wrong, or of another index.</summary>
+        public bool HasEntries => Header is { Phase: IndexPhase.Ready or IndexPhase.Building };
+
+        public string? Gap => Header switch
+        {
+            null => _stored is null ? NotCreated(group) : $"Group '{group}' has another index with this name.",
+            { Phase: IndexPhase.Ready } => _skipReason is null ? null : $"It has skipped a state. {_skipReason}",
+            { Phase: IndexPhase.Building } header => $"It is being built: group '{group}' has read {header.Done} records. Retry later.",
+            _ => $"Group '{group}' erases it, for a rebuild or after a rollback. It returns if all silos declare it.",
         };
-        return part with { Version = counter, OldestVersion = oldest };
+
+        /// <summary>The entries come last, so that a long count fails at its start if the index is incomplete.</summary>
+        public RecordScan ScanWith(RecordRange? entries) =>
+            new(IndexTable.TableName, entries is { } wanted ? [_head, _skipped, wanted] : [_head, _skipped])
+            {
+                Subject = index.Source.Sample,
+            };
+
+        /// <returns>False if the record is an entry.</returns>
+        public bool TryRead(ScannedRecord record)
+        {
+            if (record.Key.Span.SequenceEqual(_head.First.Span))
+                _stored = IndexHeader.Decode(record.Key.Span, record.Value, record.Version);
+            else if (record.Key.Span.StartsWith(_skipped.First.Span))
+                _skipReason = FieldReader.Record(record.Value).Text();
+            else
+                return false;
+            return true;
+        }
     }
 }

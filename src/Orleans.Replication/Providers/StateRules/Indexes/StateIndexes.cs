@@ -44,6 +44,24 @@ internal sealed class StateIndexes(
         }
     }
 
+    public async Task<long> CountAsync<TState, TKey>(
+        StateIndex<TState, TKey> index, ItemRange<TKey> range = default, CancellationToken cancellationToken = default)
+        where TKey : notnull => (await TallyAsync(index, range, byKey: false, cancellationToken).ConfigureAwait(false)).Total;
+
+    public async Task<IReadOnlyDictionary<TKey, long>> CountByKeyAsync<TState, TKey>(
+        StateIndex<TState, TKey> index, ItemRange<TKey> range = default, CancellationToken cancellationToken = default)
+        where TKey : notnull => (await TallyAsync(index, range, byKey: true, cancellationToken).ConfigureAwait(false)).ToDictionary<TKey>();
+
+    /// <summary>Counts the entries that an index has, also while it is incomplete.</summary>
+    /// <exception cref="ReplicationException">A group has not answered.</exception>
+    public async Task<long> MeasureAsync(string index, CancellationToken cancellationToken)
+    {
+        var all = new EncodedQuery(index, first: null, end: null, descending: false, limit: 1, continuation: null) { AllowPartial = true };
+        var tally = await AskAsync(index, header => TallyAsync(header, all, byKey: false, cancellationToken), cancellationToken)
+            .ConfigureAwait(false);
+        return tally.Total;
+    }
+
     /// <param name="check">Throws if the cluster's index is not the one that the caller means.</param>
     /// <inheritdoc cref="IStateIndexes.QueryAsync" path="/exception"/>
     public Task<IndexPage<TKey>> QueryAsync<TKey>(
@@ -133,41 +151,84 @@ internal sealed class StateIndexes(
     private async Task<(FoundPositions Found, AskedGroups Groups)> ReadAsync(
         IndexHeader index, EncodedQuery query, CancellationToken cancellationToken)
     {
-        var groups = await places.LocateAsync(index.Source, cancellationToken).ConfigureAwait(false);
-        var (positions, isPartial) = (new List<List<byte[]>>(), false);
+        var completeness = new Completeness(query);
+        var groups = await FindGroupsAsync(index, completeness, cancellationToken).ConfigureAwait(false);
+        List<List<byte[]>> positions = [];
         Dictionary<IGroupClient, long> versions = [];
-        Accept(places.FindObstacle(index.Source));
-        if (groups.Count == 0)
-            throw Incomplete(index.Name, $"The catalog lacks '{index.Source.Provider}'.");
-
-        // A waiting row and its state can be in different shards. One read could miss both while the grain takes the row.
-        if (groups.Count > 1 && MoveMark.In(routes, index.Source.Provider).Exists)
-            await groups.ForEachAsync((group, stop) => AddAsync(group, null, stop), cancellationToken).ConfigureAwait(false);
         var range = index.Keys.Entries(query.First, query.End) with
         {
             MaxRecords = query.ShareOf(groups.Count),
             IsDescending = query.Descending,
         };
-        await groups.ForEachAsync((group, stop) => AddAsync(group, range, stop), cancellationToken).ConfigureAwait(false);
-        return (query.Merge(positions, isPartial), new(groups, versions));
+        await groups.ForEachAsync(AddAsync, cancellationToken).ConfigureAwait(false);
+        return (query.Merge(positions, completeness.IsPartial), new(groups, versions));
 
-        async Task AddAsync(IGroupClient group, RecordRange? entries, CancellationToken stop)
+        async Task AddAsync(IGroupClient group, CancellationToken stop)
         {
-            var part = await IndexPart.ReadAsync(group, index, entries, stop).ConfigureAwait(false);
-            Accept(part.Gap);
-            if (entries is null)
-                return;
+            var part = await IndexPart.ReadAsync(group, index, range, stop).ConfigureAwait(false);
+            completeness.Accept(part.Gap);
             lock (positions)
             {
                 positions.Add(part.Positions);
                 versions[group] = part.Version;
             }
         }
+    }
 
-        void Accept(string? gap)
+    private Task<IndexTally> TallyAsync<TKey>(StateIndex index, ItemRange<TKey> range, bool byKey, CancellationToken cancellationToken)
+    {
+        var query = EncodedQuery.Of(index, new IndexQuery<TKey> { Range = range });
+        return RepeatAsync(index.Name, AnswerAsync, cancellationToken);
+
+        Task<IndexTally> AnswerAsync(IndexHeader header)
+        {
+            RequireSame(index, header);
+            return TallyAsync(header, query, byKey, cancellationToken);
+        }
+    }
+
+    /// <summary>Counts the whole range of a query, whatever its limit is.</summary>
+    private async Task<IndexTally> TallyAsync(IndexHeader index, EncodedQuery query, bool byKey, CancellationToken cancellationToken)
+    {
+        cancellationToken.ThrowIfCancellationRequested();
+        var completeness = new Completeness(query);
+        var groups = await FindGroupsAsync(index, completeness, cancellationToken).ConfigureAwait(false);
+        var tally = new IndexTally(index.Name, byKey);
+        var entries = index.Keys.Entries(query.First, query.End);
+        await groups.ForEachAsync(CountAsync, cancellationToken).ConfigureAwait(false);
+        return tally;
+
+        Task CountAsync(IGroupClient group, CancellationToken stop) =>
+            IndexPart.CountAsync(group, index, entries, tally, completeness.Accept, stop);
+    }
+
+    /// <summary>Returns the groups with the states, after the checks that precede each read of entries.</summary>
+    private async Task<List<IGroupClient>> FindGroupsAsync(IndexHeader index, Completeness completeness, CancellationToken cancellationToken)
+    {
+        var groups = await places.LocateAsync(index.Source, cancellationToken).ConfigureAwait(false);
+        completeness.Accept(places.FindObstacle(index.Source));
+        if (groups.Count == 0)
+            throw Incomplete(index.Name, $"The catalog lacks '{index.Source.Provider}'.");
+
+        // A waiting row and its state can be in different shards. One read could miss both while the grain takes the row.
+        if (groups.Count > 1 && MoveMark.In(routes, index.Source.Provider).Exists)
+            await groups.ForEachAsync(CheckAsync, cancellationToken).ConfigureAwait(false);
+        return groups;
+
+        async Task CheckAsync(IGroupClient group, CancellationToken stop) =>
+            completeness.Accept((await IndexPart.ReadAsync(group, index, entries: null, stop).ConfigureAwait(false)).Gap);
+    }
+
+    /// <summary>Fails an answer that may lack states, unless its query allows that.</summary>
+    private sealed class Completeness(EncodedQuery query)
+    {
+        public bool IsPartial { get; private set; }
+
+        /// <param name="gap">Why states may be missing; null if none is.</param>
+        public void Accept(string? gap)
         {
             if (gap is not null)
-                isPartial = query.AllowPartial ? true : throw Incomplete(index.Name, gap);
+                IsPartial = query.AllowPartial ? true : throw Incomplete(query.Index, gap);
         }
     }
 
