@@ -46,7 +46,7 @@ internal sealed class ClusterSurvey(
         using var limit = new CancellationTokenSource(MaxWait, time);
         var placing = DescribeShardsAsync(limit.Token);
         var delivering = streams?.DescribeAsync(CancellationToken.None) ?? Task.FromResult(new StreamsReply());
-        var describing = rules.AnswerAsync(new(), CancellationToken.None);
+        var describing = DescribeRulesAsync();
         var ids = status.Members.Select(member => member.Id).Union([host.PeerId]);
         var naming = ids.All(_names.ContainsKey) ? Task.FromResult(_names) : local.FindNamesAsync(CancellationToken.None);
         var answers = await Task.WhenAll(ids.Select(id => AskAsync(id, limit.Token))).ConfigureAwait(false);
@@ -78,8 +78,12 @@ internal sealed class ClusterSurvey(
             Writes = [.. findings.Writes()],
             Alarms = [.. findings.Alarms(groups, shardsProblem).Concat(streamAlarms).OrderByDescending(alarm => alarm.IsFailure)],
             Streams = [.. providers.Select(one => new StreamView(one.Name, one.OldestSeconds, one.Skipped, one.AwaitedClasses))],
-            Indexes = [.. declared.Indexes.Where(one => StateTrigger.NameIn(one.Name) is null).Select(
-                one => new IndexView(one.Name, one.GrainType, one.StateName, one.Phase, one.Done, one.Problem))],
+            Indexes =
+            [
+                .. from one in WithoutTriggers(declared)
+                   let age = one.Size is null ? default(double?) : new TimeSpan(one.Size.AgeTicks).TotalSeconds
+                   select new IndexView(one.Name, one.GrainType, one.StateName, one.Phase, one.Size?.Entries, age, one.Problem),
+            ],
             Triggers =
             [
                 .. from one in declared.Indexes
@@ -100,6 +104,16 @@ internal sealed class ClusterSurvey(
         };
 
         bool IsVoter(string id) => status.Members.Any(member => member.Id == id && member.Role == RaftMemberRole.Voter);
+    }
+
+    private static List<IndexStatus> WithoutTriggers(RulesReply declared) =>
+        [.. declared.Indexes.Where(one => StateTrigger.NameIn(one.Name) is null)];
+
+    private async Task<RulesReply> DescribeRulesAsync()
+    {
+        var declared = await rules.AnswerAsync(new(), CancellationToken.None).ConfigureAwait(false);
+        await rules.AddSizesAsync(WithoutTriggers(declared), CancellationToken.None).ConfigureAwait(false);
+        return declared;
     }
 
     private string NameOf(string id) => _names.GetValueOrDefault(id, $"…{id[^6..]}");

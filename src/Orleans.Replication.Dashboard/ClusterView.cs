@@ -53,7 +53,10 @@ internal sealed record MoveView(string Name, string From, string To, string Phas
 
 internal sealed record StreamView(string Name, double OldestSeconds, long Skipped, IReadOnlyList<string> AwaitedClasses);
 
-internal sealed record IndexView(string Name, string GrainType, string State, string Phase, long RecordsRead, string Problem);
+/// <param name="Entries">Null until the index has been counted.</param>
+/// <param name="CountAgeSeconds">The time since the entries were counted.</param>
+internal sealed record IndexView(
+    string Name, string GrainType, string State, string Phase, long? Entries, double? CountAgeSeconds, string Problem);
 
 /// <param name="Due">Null while the index of the trigger is incomplete.</param>
 internal sealed record TriggerView(

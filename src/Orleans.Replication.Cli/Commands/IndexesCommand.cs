@@ -1,5 +1,4 @@
 using System.CommandLine;
-using System.Globalization;
 using System.Text.Json.Nodes;
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Data;
@@ -9,7 +8,7 @@ namespace Orleans.Replication.Cli;
 /// <summary><c>indexes</c>: lists the indexes of states.</summary>
 internal sealed class IndexesCommand : RemoteCommand
 {
-    public IndexesCommand() : base("indexes", "Lists the indexes of states, with the progress of their builds.")
+    public IndexesCommand() : base("indexes", "Lists the indexes of states, with their sizes and the progress of their builds.")
     {
         Subcommands.Add(new IndexFindCommand());
         Subcommands.Add(new IndexDuplicatesCommand());
@@ -19,8 +18,8 @@ internal sealed class IndexesCommand : RemoteCommand
     protected override async Task<int> AskAsync(
         AdminClient client, ParseResult arguments, Report report, CancellationToken cancellationToken)
     {
-        var indexes = (await client.AskAsync(new AdminRequest { Rules = new() }, cancellationToken).ConfigureAwait(false))
-            .Rules.Indexes;
+        var request = new AdminRequest { Rules = new(), WithIndexSizes = true };
+        var indexes = (await client.AskAsync(request, cancellationToken).ConfigureAwait(false)).Rules.Indexes;
         report.Write(new { Indexes = indexes.Select(RulesText.ToJson) }, people =>
         {
             if (indexes.Count == 0)
@@ -30,11 +29,10 @@ internal sealed class IndexesCommand : RemoteCommand
             }
 
             people.Table(
-                ["index", "grain type", "state", "keys", "phase", "ready groups", "records read"],
+                ["index", "grain type", "state", "keys", "phase", "ready groups", "entries"],
                 indexes.Select(one => (string[])[
                     one.Name, ListedText.Of(one.GrainType), ListedText.Of(one.StateName), one.KeyKind, one.Phase,
-                    FormattableString.Invariant($"{one.ReadyGroups} of {one.Groups}"),
-                        one.Done.ToString("N0", CultureInfo.InvariantCulture)]));
+                    FormattableString.Invariant($"{one.ReadyGroups} of {one.Groups}"), RulesText.Describe(one.Size)]));
             foreach (var index in indexes.Where(one => one.Problem.Length > 0 || RulesText.IsTrigger(one)))
                 people.Line(RulesText.Describe(index));
         });

@@ -5,6 +5,9 @@ namespace Orleans.Replication.Cli;
 /// <summary>Indexes, triggers and rules of expiry, as <c>status</c> and their own commands show them.</summary>
 internal static class RulesText
 {
+    /// <summary>An older size of an index is shown with its age.</summary>
+    private static readonly TimeSpan FreshSize = TimeSpan.FromSeconds(3);
+
     public static object ToJson(IndexStatus index) => new
     {
         index.Name,
@@ -16,6 +19,7 @@ internal static class RulesText
         index.Groups,
         index.ReadyGroups,
         RecordsRead = index.Done,
+        Size = index.Size is { } size ? new { size.Entries, AgeSeconds = new TimeSpan(size.AgeTicks).TotalSeconds } : null,
         Problem = index.Problem.Length > 0 ? index.Problem : null,
         Unique = index.IsUnique,
     };
@@ -58,6 +62,10 @@ internal static class RulesText
         (StateTrigger.NameIn(index.Name) is { } trigger
             ? $"Trigger '{trigger}': {Describe(index.Due)}. {index.Problem}"
             : $"Index '{index.Name}': {index.Phase}{(index.IsUnique ? ", unique" : "")}. {index.Problem}").TrimEnd());
+
+    public static string Describe(IndexSize? size) => size is null
+        ? "not counted yet"
+        : FormattableString.Invariant($"{size.Entries:N0}") + (size.AgeTicks < FreshSize.Ticks ? "" : $" ({Of(size.AgeTicks)} ago)");
 
     public static string Describe(ExpiryStatus rule) => DataFiles.Printable(
         $"State '{rule.StateName}' of '{rule.GrainType}' expires {Of(rule.PeriodTicks)} after its last write; "

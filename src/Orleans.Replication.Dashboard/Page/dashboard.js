@@ -111,8 +111,9 @@ const sections = {
 
   indexes: view => view.indexes?.length > 0 && [
     heading("Indexes"),
-    table(["Index", "Grain type", "State", "Phase", "Records read by the build"], 4, view.indexes.map(index => [
-      index.name, index.grainType, index.state, badge(index.phase, index.phase === "ready" ? "good" : "warn"), count(index.recordsRead)])),
+    table(["Index", "Grain type", "State", "Phase", "Entries", "Counted"], 4, view.indexes.map(index => [
+      index.name, index.grainType, index.state, badge(index.phase, index.phase === "ready" ? "good" : "warn"), count(index.entries),
+      index.countAgeSeconds == null ? "not yet" : age(index.countAgeSeconds)])),
     view.indexes.map(index => index.problem && quiet(`${index.name}: ${index.problem}`))],
 
   triggers: view => view.triggers?.length > 0 && [

@@ -88,11 +88,13 @@ internal sealed partial class AdminService(
         if (request.Streams is not null)
             return new AdminResponse { Streams = streams is null ? new() : await streams.DescribeAsync(cancellationToken).ConfigureAwait(false) };
         if (request.Rules is { KindCase: RulesRequest.KindOneofCase.None } && rules is not null)
-            return new AdminResponse
-            {
-                Rules = await rules.AnswerAsync(request.Rules, cancellationToken).ConfigureAwait(
-                false)
-            };
+        {
+            var described = await rules.AnswerAsync(request.Rules, cancellationToken).ConfigureAwait(false);
+            if (request.WithIndexSizes)
+                await rules.AddSizesAsync(described.Indexes, cancellationToken).ConfigureAwait(false);
+            return new AdminResponse { Rules = described };
+        }
+
         if (request.Data is not null && data is not null)
             return new AdminResponse { Data = await data.AnswerAsync(call, request.Data, cancellationToken).ConfigureAwait(false) };
         if (request.Move is not { Action: MoveAction.Show })

@@ -1,8 +1,10 @@
 using System.Text.Json;
 using Google.Protobuf;
+using Microsoft.Extensions.Hosting;
 using Orleans.Replication.Cluster.Administration;
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Groups;
+using Orleans.Replication.Model;
 using Orleans.Replication.Providers.StateRules.Expiry;
 using Orleans.Replication.Providers.StateRules.Indexes;
 using Orleans.Replication.Raft;
@@ -11,7 +13,8 @@ namespace Orleans.Replication.Providers.StateRules;
 
 /// <summary>Answers <c>orleans-replication indexes</c> and <c>expiry</c>.</summary>
 internal sealed class RuleAdministration(
-    IReplicationHost host, DataRoutes routes, StatePlaces places, StateIndexes indexes, RuleSurvey survey, DeclaredRules own)
+    IReplicationHost host, DataRoutes routes, StatePlaces places, StateIndexes indexes, RuleSurvey survey, DeclaredRules own,
+    [SiloClock] TimeProvider time, IHostApplicationLifetime? application = null)
     : IRuleAdministration
 {
     private static readonly JsonSerializerOptions KeyFormat = new()
@@ -19,6 +22,8 @@ internal sealed class RuleAdministration(
         NumberHandling = System.Text.Json.Serialization.JsonNumberHandling.AllowNamedFloatingPointLiterals,
         Encoder = System.Text.Encodings.Web.JavaScriptEncoder.UnsafeRelaxedJsonEscaping,
     };
+
+    private readonly IndexSizes _sizes = new(indexes.MeasureAsync, time, application?.ApplicationStopping ?? CancellationToken.None);
 
     /// <summary>Formats a result of <see cref="KeyCodec.Show(ReadOnlySpan{char}, ReadOnlySpan{byte})"/> for the tool.</summary>
     public static string ToJson(object? key) => JsonSerializer.Serialize(key, KeyFormat);
@@ -38,6 +43,9 @@ internal sealed class RuleAdministration(
             .ConfigureAwait(false);
         return new();
     }
+
+    public Task AddSizesAsync(IReadOnlyList<IndexStatus> described, CancellationToken cancellationToken) =>
+        _sizes.AddToAsync(described, cancellationToken);
 
     /// <param name="types">The type of each part of the keys; empty if this silo does not declare the index.</param>
     private static (byte[]? First, byte[]? End) RangeOf(string codec, IEnumerable<Type> types, IndexQueryRequest request)

@@ -44,6 +44,8 @@ public sealed class DashboardPageTests
         await browser.WaitForAsync("#usage", Markup);
         await browser.WaitForAsync("#writes", "flush");
         await browser.WaitForAsync("#indexes", "ready");
+        await browser.WaitForAsync("#indexes", "ago");
+        Assert.Matches(@"ready\s+0\s+\d+ seconds? ago", await browser.Page.InnerTextAsync("#indexes"));
         await browser.WaitForAsync("#triggers", "0");
         await browser.WaitForAsync("#expiries", "30 days");
         Assert.DoesNotContain("ago", await browser.Page.InnerTextAsync("#expiries"), StringComparison.Ordinal);

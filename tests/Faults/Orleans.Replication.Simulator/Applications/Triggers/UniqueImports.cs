@@ -226,5 +226,7 @@ internal sealed class UniqueImports(SenderCluster it, string type)
     {
         public Task<RulesReply> AnswerAsync(RulesRequest request, CancellationToken cancellationToken) =>
             throw new ReplicationUnavailableException("No answer. Nothing was written.");
+
+        public Task AddSizesAsync(IReadOnlyList<IndexStatus> described, CancellationToken cancellationToken) => Task.CompletedTask;
     }
 }
