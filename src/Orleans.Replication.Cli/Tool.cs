@@ -59,6 +59,7 @@ internal sealed class Tool : InvocationConfiguration
         new IndexesCommand(),
         new ExpiryCommand(),
         new UsageCommand(),
+        new ChangesCommand(),
         new ExportCommand(),
         new ImportCommand(),
         new MoveCommand(),

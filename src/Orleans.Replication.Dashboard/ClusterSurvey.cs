@@ -92,6 +92,11 @@ internal sealed class ClusterSurvey(
                    let since = one.Due?.SinceTicks > 0 ? new DateTimeOffset(one.Due.SinceTicks, TimeSpan.Zero) : default(DateTimeOffset?)
                    select new TriggerView(name, one.GrainType, one.StateName, one.Due?.Count, one.Due?.IsCapped ?? false, since, one.Problem),
             ],
+            Feeds =
+            [
+                .. from one in declared.Feeds
+                   select new FeedView(one.Name, one.GrainType, one.StateName, one.Phase, new TimeSpan(one.KeepTicks).TotalSeconds, one.Problem),
+            ],
             Expiries =
             [
                 .. declared.Expiries.Select(

@@ -28,6 +28,8 @@ internal sealed record ClusterView(string Cluster, DateTimeOffset Time)
 
     public IReadOnlyList<TriggerView> Triggers { get; init; } = [];
 
+    public IReadOnlyList<FeedView> Feeds { get; init; } = [];
+
     public IReadOnlyList<ExpiryView> Expiries { get; init; } = [];
 
     public IReadOnlyList<WriteView> Writes { get; init; } = [];
@@ -61,6 +63,8 @@ internal sealed record IndexView(
 /// <param name="Due">Null while the index of the trigger is incomplete.</param>
 internal sealed record TriggerView(
     string Name, string GrainType, string State, long? Due, bool IsCapped, DateTimeOffset? DueSince, string Problem);
+
+internal sealed record FeedView(string Name, string GrainType, string State, string Phase, double KeepSeconds, string Problem);
 
 internal sealed record ExpiryView(string GrainType, string State, double PeriodSeconds, long Deleted, long Kept, string Problem);
 

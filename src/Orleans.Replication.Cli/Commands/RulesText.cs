@@ -2,7 +2,7 @@ using Orleans.Replication.Cluster.Messages;
 
 namespace Orleans.Replication.Cli;
 
-/// <summary>Indexes, triggers and rules of expiry, as <c>status</c> and their own commands show them.</summary>
+/// <summary>Indexes, triggers, feeds and rules of expiry, as <c>status</c> and their own commands show them.</summary>
 internal static class RulesText
 {
     /// <summary>An older size of an index is shown with its age.</summary>
@@ -39,6 +39,19 @@ internal static class RulesText
         index.Due?.HasLater,
         Problem = index.Problem.Length > 0 ? index.Problem : null,
     };
+
+    public static object ToJson(FeedStatus feed) => new
+    {
+        feed.Name,
+        feed.Provider,
+        feed.GrainType,
+        State = feed.StateName,
+        feed.Phase,
+        KeepDeletionsSeconds = new TimeSpan(feed.KeepTicks).TotalSeconds,
+        Problem = feed.Problem.Length > 0 ? feed.Problem : null,
+    };
+
+    public static string Describe(FeedStatus feed) => DataFiles.Printable($"Feed '{feed.Name}': {feed.Phase}. {feed.Problem}".TrimEnd());
 
     public static object ToJson(ExpiryStatus rule) => new
     {

@@ -66,6 +66,7 @@ internal sealed class StatusCommand() : RemoteCommand(
                 Backups = BackupScheduleText.ToJson(reply.Backups),
                 Indexes = rules.Indexes.Where(index => !RulesText.IsTrigger(index)).Select(RulesText.ToJson),
                 Triggers = rules.Indexes.Where(RulesText.IsTrigger).Select(RulesText.TriggerToJson),
+                Feeds = rules.Feeds.Select(RulesText.ToJson),
                 Expiries = rules.Expiries.Select(RulesText.ToJson),
                 reply.CatalogProblems,
                 StreamAlarms = streamAlarms,
@@ -92,7 +93,8 @@ internal sealed class StatusCommand() : RemoteCommand(
                 people.Table(["silo", "application", "library", "started"], silos.Select(silo => RowOf(silo, names)));
                 if (rulesError is not null)
                     people.Line($"The indexes, triggers and rules of expiry are unknown: {rulesError}");
-                foreach (var line in rules.Indexes.Select(RulesText.Describe).Concat(rules.Expiries.Select(RulesText.Describe)))
+                foreach (var line in rules.Indexes.Select(RulesText.Describe).Concat(rules.Feeds.Select(RulesText.Describe))
+                    .Concat(rules.Expiries.Select(RulesText.Describe)))
                     people.Line(line);
                 foreach (var line in Describe(reply, alarms, shards, shardsError))
                     people.Line(names.AddTo(line));

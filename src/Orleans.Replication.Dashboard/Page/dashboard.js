@@ -123,6 +123,13 @@ const sections = {
       trigger.due == null ? badge("unknown", "warn") : `${trigger.isCapped ? "at least " : ""}${count(trigger.due)}`])),
     view.triggers.map(trigger => trigger.problem && quiet(`${trigger.name}: ${trigger.problem}`))],
 
+  feeds: view => view.feeds?.length > 0 && [
+    heading("Feeds of changes"),
+    table(["Feed", "Grain type", "State", "Phase", "Keeps deletions"], 4, view.feeds.map(feed => [
+      feed.name, feed.grainType, feed.state, badge(feed.phase, feed.phase === "ready" ? "good" : "warn"),
+      feed.keepSeconds > 0 ? duration(feed.keepSeconds) : "–"])),
+    view.feeds.map(feed => feed.problem && quiet(`${feed.name}: ${feed.problem}`))],
+
   expiries: view => view.expiries?.length > 0 && [
     heading("States that expire"),
     table(["Grain type", "State", "After the last write", "Deleted"], 2, view.expiries.map(rule => [

@@ -11,7 +11,7 @@ using Orleans.Replication.Network.Rpc;
 
 namespace Orleans.Replication.Data;
 
-/// <summary>Answers <c>orleans-replication state</c>, <c>usage</c>, <c>sql</c>, <c>export</c> and <c>import</c>.</summary>
+/// <summary>Answers <c>orleans-replication state</c>, <c>usage</c>, <c>sql</c>, <c>changes</c>, <c>export</c> and <c>import</c>.</summary>
 internal sealed partial class DataRequests(
     StateListing listing, DataRoutes routes, IUniqueKeys keys, [SiloClock] TimeProvider time, ILoggerFactory loggers,
     IServiceProvider services) : IDataRequests
@@ -23,7 +23,7 @@ internal sealed partial class DataRequests(
     {
         var answer = new PatientAnswer(call, TimeSpan.FromMilliseconds(request.PatienceMilliseconds));
         var reply = await answer.WaitAsync(RunAsync(call, request, answer, cancellationToken)).ConfigureAwait(false);
-        if (request.Read is not null || request.Rows is not null || reply.DeleteAll is not null)
+        if (request.Read is not null || request.Rows is not null || request.Changes is not null || reply.DeleteAll is not null)
             call.Summary = Count(reply.DeleteAll?.Providers.Sum(provider => provider.Entries) ?? reply.Entries);
         else if (request.Revert is { Deletes: true })
             call.Summary = $"{reply.Verdicts.Count(verdict => verdict == RevertVerdict.Unchanged)} deleted";
@@ -43,7 +43,7 @@ internal sealed partial class DataRequests(
                 Usage = await services.GetRequiredService<DataUsage>().MeasureAsync(cancellationToken).ConfigureAwait(false),
             };
         var reader = await listing.OpenAsync(cancellationToken).ConfigureAwait(false);
-        if (request.Tables is not null || request.Rows is not null)
+        if (request.Tables is not null || request.Rows is not null || request.Changes is not null)
             return await ReadTablesAsync(request, reader.Map, answer, cancellationToken).ConfigureAwait(false);
         var cluster = services.GetRequiredService<IReplicationHost>().GetGroup(ReplicationGroups.Default);
         var writer = new EntryWriter(reader, routes, cluster.Settings.MaxCommandBytes, time);
@@ -118,6 +118,8 @@ internal sealed partial class DataRequests(
             return new() { Tables = { new StateTables(map, declared, services).List(tables.WithColumns) } };
         var destination = new ChunkStream(answer.SendAsync);
         await using var closing = destination.ConfigureAwait(false);
+        if (request.Changes is { } changes)
+            return await services.GetRequiredService<IFeedRows>().WriteAsync(changes, map, destination, cancellationToken).ConfigureAwait(false);
         return await new TableExport(map, routes, declared, services).WriteAsync(request.Rows, destination, cancellationToken)
             .ConfigureAwait(false);
     }

@@ -46,6 +46,7 @@ internal sealed record AdminAct(OperatorRole Role, string Action, string Object)
                 read.Provider)),
         { Tables: not null } => Read("list", "the tables for sql"),
         { Rows: { } rows } => Read("sql", Entries(rows.StateName, "", rows.GrainType, rows.KeyPrefix, "")),
+        { Changes: { } changes } => Read("changes", $"of feed '{changes.Feed}'"),
         { Decode: not null } => Read("decode", "values of a backup"),
         { Import: { } import } => Of(import),
         { ImportUnchanged: { } import } => Of(import),

@@ -172,7 +172,8 @@ internal sealed partial class AdminService(
 
     /// <summary>True for the changes that must notify or check all active silos.</summary>
     private static bool NeedsOrleans(AdminRequest request) => request
-        is { Data: { Read: null, Decode: null, Usage: null, Tables: null, Rows: null } } or { Move.Action: not MoveAction.Show } or { Stores.Name: not "" }
+        is { Data: { Read: null, Decode: null, Usage: null, Tables: null, Rows: null, Changes: null } }
+        or { Move.Action: not MoveAction.Show } or { Stores.Name: not "" }
         or { Catalog.Name: not "" } or { ReleaseClass: not null } or { SkipEvents: not null }
         or { Rules.KindCase: not RulesRequest.KindOneofCase.None };
 

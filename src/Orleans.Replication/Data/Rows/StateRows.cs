@@ -4,8 +4,10 @@ using System.Text.Json;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
 using Orleans.Replication.Cluster.Messages;
+using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Network.Rpc;
+using Orleans.Replication.Raft;
 using Orleans.Replication.Serialization.Contracts;
 using Orleans.Runtime;
 using Orleans.Serialization.Configuration;
@@ -29,6 +31,15 @@ internal sealed class StateRows
     /// <summary>The JSON column with the whole state, in a table whose class has subclasses.</summary>
     public const string WholeName = "_state";
 
+    /// <summary>Marks the line of a deletion in the output of <c>changes</c>.</summary>
+    public const string DeletedName = "_deleted";
+
+    /// <summary>Names the line after each page in that output.</summary>
+    public const string CursorName = "_cursor";
+
+    /// <summary>Names the line before a page that begins with all states.</summary>
+    public const string StartsOverName = "_startsOver";
+
     /// <summary>The only column of a state without members, such as a list or a number.</summary>
     public const string ValueName = "Value";
 
@@ -50,7 +61,7 @@ internal sealed class StateRows
     }
 
     /// <summary>The names that no member gets.</summary>
-    public static IEnumerable<string> OwnNames => [KeyName, TypeName, WholeName];
+    public static IEnumerable<string> OwnNames => [KeyName, TypeName, WholeName, DeletedName, CursorName, StartsOverName];
 
     /// <summary>Leaves letters outside ASCII as they are.</summary>
     public static JsonWriterOptions WriterOptions { get; } = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
@@ -125,6 +136,31 @@ internal sealed class StateRows
             json.WriteEndObject();
         }
         catch (Exception error) when (error is not OutOfMemoryException)
+        {
+            throw Failed(grain, error);
+        }
+    }
+
+    /// <summary>Writes one object: the key, and the mark of a deletion.</summary>
+    public void WriteDeletion(Utf8JsonWriter json, GrainId grain)
+    {
+        json.WriteStartObject();
+        json.WritePropertyName(KeyName);
+        WriteKey(json, grain);
+        json.WriteBoolean(DeletedName, true);
+        json.WriteEndObject();
+    }
+
+    /// <returns>Null for a cleared state, and for a record with version 0.</returns>
+    public async ValueTask<object?> DecodeAsync(StateDecoder decode, GrainId grain, ScannedRecord record, CancellationToken cancellationToken)
+    {
+        try
+        {
+            return record.Version == 0
+                ? null
+                : await decode(grain, record.Key, new StateRecord(record.Value, record.Version), cancellationToken).ConfigureAwait(false);
+        }
+        catch (Exception error) when (error is not (OutOfMemoryException or OperationCanceledException or ReplicationUnavailableException))
         {
             throw Failed(grain, error);
         }

@@ -1,3 +1,4 @@
+using System.Reflection;
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Runtime;
@@ -5,7 +6,12 @@ using Orleans.Runtime;
 namespace Orleans.Replication.Data;
 
 /// <summary>A table whose rows this silo can give.</summary>
-internal sealed record ReadableTable(StateSource Source, Type StateType, DataProvider Provider);
+internal sealed record ReadableTable(StateSource Source, Type StateType, DataProvider Provider)
+{
+    public StateDecoder OpenDecoder(IServiceProvider services) =>
+        (StateDecoder)typeof(RecordLayout).GetMethod(nameof(RecordLayout.OpenDecoder))!.MakeGenericMethod(StateType)
+            .Invoke(Source.Layout, BindingFlags.DoNotWrapExceptions, binder: null, [Source, services], culture: null)!;
+}
 
 /// <summary>
 /// Finds the tables of <c>orleans-replication sql</c>. The catalog has their names, so each silo lists the same tables. The columns come

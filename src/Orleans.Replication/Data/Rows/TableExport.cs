@@ -1,10 +1,8 @@
 using System.Buffers;
-using System.Reflection;
 using System.Text.Json;
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Network.Rpc;
-using Orleans.Replication.Raft;
 
 namespace Orleans.Replication.Data;
 
@@ -54,7 +52,7 @@ internal sealed class TableExport(DataMap map, DataRoutes routes, IDeclaredState
     {
         var rows = StateRows.Open(table.Source, table.StateType, services);
         var columns = rows.CreateColumns();
-        var decode = OpenDecoder(table);
+        var decode = table.OpenDecoder(services);
         var reply = new DataReply { Rows = new() };
         var lines = new ArrayBufferWriter<byte>(2 * ChunkBytes);
         using var json = new Utf8JsonWriter(lines, StateRows.WriterOptions with { SkipValidation = true });
@@ -62,17 +60,7 @@ internal sealed class TableExport(DataMap map, DataRoutes routes, IDeclaredState
         {
             if (layout.IsCleared(record.Value))
                 continue;
-            object? state;
-            try
-            {
-                state = await decode(entry.Grain, record.Key, new StateRecord(record.Value, record.Version), cancellationToken)
-                    .ConfigureAwait(false);
-            }
-            catch (Exception error) when (error is not (OutOfMemoryException or OperationCanceledException or ReplicationUnavailableException))
-            {
-                throw rows.Failed(entry.Grain, error);
-            }
-
+            var state = await rows.DecodeAsync(decode, entry.Grain, record, cancellationToken).ConfigureAwait(false);
             json.Reset();
             rows.WriteRow(json, entry.Grain, state, columns);
             json.Flush();
@@ -89,10 +77,6 @@ internal sealed class TableExport(DataMap map, DataRoutes routes, IDeclaredState
         reply.Rows.Columns.AddRange(columns);
         return reply;
     }
-
-    private StateDecoder OpenDecoder(ReadableTable table) => (StateDecoder)typeof(RecordLayout).GetMethod(nameof(RecordLayout.OpenDecoder))!
-        .MakeGenericMethod(table.StateType)
-        .Invoke(table.Source.Layout, BindingFlags.DoNotWrapExceptions, binder: null, [table.Source, services], culture: null)!;
 
     /// <summary>Notes which state of its group each page is from.</summary>
     private IAsyncEnumerable<RecordPage> ScanAsync(string group, RecordScan scan, CancellationToken cancellationToken) =>

@@ -3,6 +3,7 @@ using Orleans.Replication.Data;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Model;
 using Orleans.Replication.Providers.StateRules.Expiry;
+using Orleans.Replication.Providers.StateRules.Feeds;
 using Orleans.Replication.Providers.StateRules.Indexes;
 using Orleans.Replication.Providers.StateRules.Triggers;
 using Orleans.Replication.Raft;
@@ -10,12 +11,12 @@ using Orleans.Replication.Raft;
 namespace Orleans.Replication.Providers.StateRules;
 
 /// <summary>
-/// Describes the indexes and the rules of expiry of the cluster, for the tool and the dashboard. It asks only the groups
+/// Describes the indexes, feeds and rules of expiry of the cluster, for the tool and the dashboard. It asks only the groups
 /// with their states, so it sends no request if there are none.
 /// </summary>
 internal sealed class RuleSurvey(
     IReplicationHost host, DeclaredRules own, SiloRules silos, StatePlaces places, DataRoutes routes, VersionTimes versions,
-    TriggerHolds holds, [SiloClock] TimeProvider time)
+    TriggerHolds holds, FeedKeeper keeper, [SiloClock] TimeProvider time)
 {
     /// <summary><c>status</c> and the dashboard must answer without a majority too.</summary>
     private static readonly TimeSpan MaxWait = TimeSpan.FromSeconds(3);
@@ -29,6 +30,10 @@ internal sealed class RuleSurvey(
             .DistinctBy(index => index.Name),
     ];
 
+    /// <summary>Returns the stored feeds, and those that this silo declares.</summary>
+    public List<IndexHeader> FeedsOf(RaftGroup main) =>
+        [.. IndexHeader.AllIn(main.GetReader(FeedTable.TableName)).Concat(own.Feeds.Select(feed => feed.Header)).DistinctBy(feed => feed.Name)];
+
     /// <summary>Returns the states of the stored rules, and of those that this silo declares.</summary>
     public List<StateSource> ExpiriesOf(RaftGroup main) =>
     [
@@ -41,8 +46,36 @@ internal sealed class RuleSurvey(
         var main = host.GetGroup(ReplicationGroups.Default);
         var indexes = Task.WhenAll(IndexesOf(main).Select(index => DescribeAsync(main, index, cancellationToken)));
         var expiries = Task.WhenAll(ExpiriesOf(main).Select(source => DescribeAsync(main, source, cancellationToken)));
-        await Task.WhenAll(indexes, expiries).ConfigureAwait(false);
-        return new() { Indexes = { await indexes.ConfigureAwait(false) }, Expiries = { await expiries.ConfigureAwait(false) } };
+        var feeds = Task.WhenAll(FeedsOf(main).Select(feed => DescribeFeedAsync(main, feed, cancellationToken)));
+        await Task.WhenAll(indexes, expiries, feeds).ConfigureAwait(false);
+        return new()
+        {
+            Indexes = { await indexes.ConfigureAwait(false) },
+            Expiries = { await expiries.ConfigureAwait(false) },
+            Feeds = { await feeds.ConfigureAwait(false) },
+        };
+    }
+
+    private async Task<FeedStatus> DescribeFeedAsync(RaftGroup main, IndexHeader feed, CancellationToken cancellationToken)
+    {
+        var (parts, failure) = await AskAsync(feed.Source, (group, stop) => FeedPart.ProbeAsync(group, feed, stop), cancellationToken)
+            .ConfigureAwait(false);
+        var gap = parts.Select(part => part.Gap).FirstOrDefault(one => one is not null);
+        var obstacle = keeper.FindObstacle(main, feed.Source);
+        return new()
+        {
+            Name = feed.Name,
+            Provider = feed.Source.Provider,
+            GrainType = feed.Source.GrainType.ToString(),
+            StateName = feed.Source.StateName,
+            KeepTicks = silos.KeepOf(feed.Id)?.Ticks ?? 0,
+            Phase = obstacle is not null ? "waiting"
+                : failure is not null ? "unknown"
+                : parts.Count == 0 || parts.Exists(part => part.Phase is null) ? "waiting"
+                : parts.Exists(part => part.Phase == IndexPhase.Dropped) ? "dropped"
+                : gap is null ? "ready" : "building",
+            Problem = obstacle ?? failure ?? gap ?? "",
+        };
     }
 
     private async Task<IndexStatus> DescribeAsync(RaftGroup main, IndexHeader index, CancellationToken cancellationToken)

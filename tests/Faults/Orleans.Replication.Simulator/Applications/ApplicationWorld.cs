@@ -20,6 +20,7 @@ internal sealed class ApplicationWorld
     private readonly Conditions _conditions;
     private readonly Func<IEnumerable<Act>> _acts;
     private readonly Visitors _visitors;
+    private readonly Warehouse _warehouse;
 
     public ApplicationWorld(Simulation sim, Settings settings, IEnumerable<Kind> kinds)
     {
@@ -36,6 +37,7 @@ internal sealed class ApplicationWorld
         var (machines, data, places) = (new MachineActs(this), new DataActs(this), new PlaceActs(this));
         var (stores, streams, churn) = (new StoreActs(this, data), new StreamActs(this), new ChurnActs(this));
         _visitors = new(this);
+        _warehouse = new(this);
         Points = settings.Points is { } store ? new(this, data, store) : null;
         _acts = () => Settings.Store is StorePhase.Before or StorePhase.Left ? [.. machines.All, .. stores.All]
             : [.. machines.All, .. data.All, .. places.All, .. stores.All, .. streams.All, .. churn.All, .. _visitors.All,
@@ -113,6 +115,7 @@ internal sealed class ApplicationWorld
 
             await world.Users.CheckAsync(wakesAll: true);
             await world._visitors.EndAsync();
+            await world._warehouse.CheckAsync(isAwake: true);
             if (world.Points is { } points)
                 await points.MergeNextAsync();
         }
@@ -162,6 +165,7 @@ internal sealed class ApplicationWorld
         Sim.Count($"acts ({act.Name})");
         Findings.Record(act.Name);
         Users.Start();
+        _warehouse.Start();
         if (hasFault)
             Disturb(Ms(280 + Sim.Between(20, 4000)));
         await Sim.Delay(Ms(300));
@@ -169,6 +173,7 @@ internal sealed class ApplicationWorld
         await Healed;
         await Deployment.WaitForAsync(Deployment.Nodes, "ready");
         await Users.CheckAsync();
+        await _warehouse.CheckAsync();
     }
 
     private async Task DisturbAsync(TimeSpan delay)

@@ -3,6 +3,7 @@ using HarmonyLib;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Model;
 using Orleans.Replication.Providers.StateRules.Expiry;
+using Orleans.Replication.Providers.StateRules.Feeds;
 using Orleans.Replication.Providers.StateRules.Indexes;
 using Orleans.Replication.Providers.StateRules.Triggers;
 using Orleans.Replication.Raft;
@@ -13,7 +14,7 @@ using static Orleans.Replication.Simulator.Breaks;
 
 namespace Orleans.Replication.Simulator;
 
-/// <summary>One break for each invariant of indexes (SAFETY 29, 42), of expiry (SAFETY 30) and of triggers (SAFETY 41).</summary>
+/// <summary>One break for each invariant of indexes (SAFETY 29, 42), expiry (SAFETY 30), triggers (SAFETY 41) and feeds (SAFETY 45).</summary>
 internal static class StateRuleBreaks
 {
     private const string World = "rules";
@@ -24,13 +25,13 @@ internal static class StateRuleBreaks
     [
         new("index: loads are not followed", typeof(IndexTable), nameof(IndexTable.Follow), nameof(OnlyCommands), World),
         new("index: former entries stay", typeof(Selection), nameof(Selection.Decode), nameof(NoFormerKeys), World),
-        new("index: a leader without it keeps it", typeof(IndexTable), "Drop", nameof(OnlyByTheKeeper),
+        new("index: a leader without it keeps it", typeof(DerivedTable), "Drop", nameof(OnlyByTheKeeper),
             Of(nameof(Indexes.A_leader_without_the_declaration_drops_the_index_with_its_first_write))),
         new("index: queries ignore the phase", typeof(IndexHeader), nameof(IndexHeader.Phase), nameof(ReadyForQueries),
             Of(nameof(Indexes.A_late_step_of_a_build_has_no_effect))),
         new("index: queries ignore gates", typeof(RecordScan), "RequireSubject", nameof(Nothing),
             Of(nameof(Indexes.A_silo_with_an_outdated_catalog_finds_moved_states))),
-        new("index: steps expect no version", typeof(IndexTable), nameof(IndexTable.ToCommand), nameof(WithAnyVersion),
+        new("index: steps expect no version", typeof(DerivedTable), nameof(DerivedTable.ToCommand), nameof(WithAnyVersion),
             Of(nameof(Indexes.A_late_step_of_a_build_has_no_effect))),
         new("index: skipped states are not recorded", typeof(Selection), nameof(Selection.Problem), nameof(NoProblem),
             Of(nameof(Indexes.A_failing_selector_refuses_a_write_and_a_skipped_state_fails_queries))),
@@ -68,6 +69,10 @@ internal static class StateRuleBreaks
         {
             Rule = TriggersWorld.OneOwner,
         },
+        new("feed: a deletion is lost", typeof(FeedKeys), nameof(FeedKeys.Deletion), nameof(AtTheStart), World) { Rule = FeedCopy.Equal },
+        new("feed: a cursor passes a change", typeof(FeedKeys), nameof(FeedKeys.States), nameof(TooFar), World) { Rule = FeedCopy.Equal },
+        new("feed: a cursor outlasts a restore", typeof(PinnedState), nameof(PinnedState.HistoryStart), nameof(Nothing),
+            Of(nameof(Feeds.A_reader_starts_over_after_each_move_and_each_restore), nameof(Feeds))),
     ];
 
     private static string Of(string scenario, string type = nameof(Indexes)) => $"{type}.{scenario}";
@@ -90,6 +95,12 @@ internal static class StateRuleBreaks
             ? throw __instance.Refuse()
             : false;
     }
+
+    /// <summary>The bounds of ranges have no grain key.</summary>
+    private static void AtTheStart(ref long index, ReadOnlySpan<byte> grainKey) => index = grainKey.IsEmpty ? index : 0;
+
+    /// <summary>Each read begins some commands after its cursor.</summary>
+    private static void TooFar(ref long after) => after += after > 0 ? 20 : 0;
 
     private static bool OnlyCommands(IAccompaniedCommand command) => !command.IsLoad;
 

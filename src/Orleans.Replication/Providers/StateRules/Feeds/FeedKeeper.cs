@@ -1,5 +1,6 @@
 using Microsoft.Extensions.Logging;
 using Orleans.Replication.Cluster.Administration;
+using Orleans.Replication.Data;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Jobs;
@@ -36,10 +37,10 @@ internal sealed partial class FeedKeeper(
 
     public TimeSpan FirstDelay => TimeSpan.Zero;
 
-    /// <summary>Says what a declared feed waits for before a group creates it; null if nothing.</summary>
-    public string? FindObstacle(RaftGroup group, DeclaredFeed feed) => group.ClusterVersion < Since
+    /// <summary>Says what a feed of some states waits for before a group creates it; null if nothing.</summary>
+    public string? FindObstacle(RaftGroup group, StateSource source) => group.ClusterVersion < Since
         ? $"It waits until the cluster version rises to {Since}. 'status' shows what the rise waits for."
-        : places.FindObstacle(feed.State.Source);
+        : places.FindObstacle(source);
 
     public IEnumerable<LeaderJob> FindDue(LedGroup led) => own.Feeds.Select(feed => feed.Feed.Name)
         .Concat(IndexHeader.AllIn(led.Group.GetReader(TableName)).Select(header => header.Name))
@@ -74,11 +75,11 @@ internal sealed partial class FeedKeeper(
             switch (IndexHeader.Find(run.Group.GetReader(TableName), name))
             {
                 case null when declared is not null:
-                    var obstacle = diversion is { IsCertain: true } ? diversion.Reason : FindObstacle(run.Group, declared);
+                    var obstacle = diversion is { IsCertain: true } ? diversion.Reason : FindObstacle(run.Group, declared.State.Source);
                     run.Report(obstacle);
                     if (obstacle is not null)
                         return;
-                    var created = new IndexHeader(name, declared.State.Source, Codec, IndexPhase.Building);
+                    var created = declared.Header;
                     await steps.RunAsync(run, () => ToCommand(TableName, created, StepKind.Create, created.Encode())).ConfigureAwait(false);
                     break;
                 case { Phase: IndexPhase.Dropped } header:

@@ -31,7 +31,8 @@ internal sealed record FeedPart
     /// <summary>The position after the <see cref="Entries"/>.</summary>
     public FeedPosition Next { get; private init; }
 
-    public static string NotCreated(string group) => $"Group '{group}' does not have it yet. Call AddStateFeed on the silos with replicas.";
+    public static string NotCreated(string group) =>
+        $"Group '{group}' does not have it yet. Its leader creates it, if that silo declares it with AddStateFeed.";
 
     /// <summary>Reads the next entries. The group refuses that if it would refuse a read of the states.</summary>
     /// <param name="from">Null to begin with all states.</param>
@@ -46,6 +47,10 @@ internal sealed record FeedPart
         // The limit was reached among the entries of the first index.
         return await ScanAsync(group, feed, from, limit: 0, part.Next.After + 1, cancellationToken).ConfigureAwait(false);
     }
+
+    /// <summary>Reads no entries, and so only tells whether the group could answer.</summary>
+    public static Task<FeedPart> ProbeAsync(IGroupClient group, IndexHeader feed, CancellationToken cancellationToken) =>
+        ScanAsync(group, feed, from: null, limit: 0, through: 0, cancellationToken);
 
     /// <summary>Ends when the group probably has an entry after a position, or after some seconds.</summary>
     public static async Task WaitAsync(

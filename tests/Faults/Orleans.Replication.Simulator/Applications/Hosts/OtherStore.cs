@@ -23,6 +23,8 @@ internal sealed class OtherStore(Simulation sim, string keyFormat) : IReminderTa
     /// <summary>The further time for the read of a range of reminders. A pass reads 64 ranges.</summary>
     public TimeSpan RangeTime { get; set; }
 
+    public bool IsUnused => _writes == 0;
+
     public States Open(IServiceProvider services) =>
         new(this, keyFormat, services.GetRequiredService<IGrainStorageSerializer>());
 

@@ -82,6 +82,9 @@ internal sealed record Settings(OtherStore OldStore, OtherStore NextStore)
     /// <summary>True if the <see cref="Declarations"/> include an index of <see cref="BatchedGrain"/>.</summary>
     public bool IndexesBatches { get; init; }
 
+    /// <summary>True if the <see cref="Declarations"/> include the feeds of the <see cref="Warehouse"/>.</summary>
+    public bool HasFeeds { get; init; }
+
     /// <summary>True if a call filter refuses calls that do not come from the application, as one for tenants would.</summary>
     public bool RefusesStrangers { get; init; }
 
@@ -140,6 +143,7 @@ internal sealed record Settings(OtherStore OldStore, OtherStore NextStore)
             RefusesStrangers = sim.Chance(0.5),
             Expiry = sim.Pick<TimeSpan?>(null, Declarations.Short, Declarations.Long),
             IndexesBatches = true,
+            HasFeeds = true,
         };
         return drawn.Silos == 4 ? drawn with { HasStandby = sim.Chance(0.5), HasZones = sim.Chance(0.5) } : drawn;
     }

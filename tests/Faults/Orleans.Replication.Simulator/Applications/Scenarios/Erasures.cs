@@ -43,23 +43,24 @@ internal static class Erasures
         await ChangeAsync(silos[0], "cleared", (storage, state) => storage.ClearStateAsync("cleared", Person, state));
         var entry = JsonNode.Parse((await terminal.RequireAsync($"state get {Person} deleted")).Output)!;
         await terminal.RequireAsync($"state delete {Person} deleted --etag {entry["etag"]}");
-        sim.Require(Search().Exists(file => file.EndsWith(".sst", StringComparison.Ordinal)), "The search finds no value in a state.");
+        sim.Require(Search(sim, Passport).Exists(file => file.EndsWith(".sst", StringComparison.Ordinal)), "The search finds no value in a state.");
 
         await terminal.RequireAsync("compact");
 
-        sim.Require(Search() is [], $"These files have the value: {string.Join(", ", Search())}");
+        sim.Require(Search(sim, Passport) is [], $"These files have the value: {string.Join(", ", Search(sim, Passport))}");
         foreach (var silo in silos)
             silo.Machine.LosePower();
         world.Heal();
         await world.Deployment.WaitForAsync(silos, "ready");
         await world.Users.CheckAsync(wakesAll: true);
-
-        List<string> Search() =>
-        [
-            .. Directory.GetFiles(sim.PathOf(""), "*", SearchOption.AllDirectories)
-                .Where(file => new FileInfo(file).Length > 0 && Read(file).AsSpan().IndexOf(Encoding.UTF8.GetBytes(Passport)) >= 0),
-        ];
     }
+
+    /// <summary>Returns the files of all machines that contain a text.</summary>
+    public static List<string> Search(Simulation sim, string text) =>
+    [
+        .. Directory.GetFiles(sim.PathOf(""), "*", SearchOption.AllDirectories)
+            .Where(file => new FileInfo(file).Length > 0 && Read(file).AsSpan().IndexOf(Encoding.UTF8.GetBytes(text)) >= 0),
+    ];
 
     private static byte[] Read(string file)
     {

@@ -18,6 +18,9 @@ internal interface IVisitor : IGrainWithStringKey
 {
     Task Write(bool isReplicated, Visit visit);
 
+    /// <summary>Clears the stored state.</summary>
+    Task Clear();
+
     /// <returns>The number; 0 if the state does not exist.</returns>
     Task<int> Read(bool isReplicated);
 
@@ -69,6 +72,8 @@ internal abstract class VisitorBase(
             throw;
         }
     }
+
+    public Task Clear() => stored!.ClearStateAsync();
 
     public async Task<int> Read(bool isReplicated)
     {
@@ -162,7 +167,7 @@ internal sealed class VisitorGrain(
         visit.Tags.Contains(Poison) ? throw new FormatException("A secret.") : visit.Tags;
 }
 
-/// <summary>The indexes and the rules of expiry of the application.</summary>
+/// <summary>The indexes, the feeds and the rules of expiry of the application.</summary>
 internal static class Declarations
 {
     /// <summary>Higher numbers have no key, so that no state exceeds the limit.</summary>
@@ -192,6 +197,8 @@ internal static class Declarations
             return;
         silo.AddStateIndex(ReplicatedNumbers).AddStateIndex(VisitorGrain.ReplicatedTags).ExpireState<VisitorGrain>(
             VisitorGrain.Replicated, period);
+        foreach (var feed in Warehouse.FeedsOf(settings))
+            silo.AddStateFeed(feed);
         if (settings.IndexesBatches)
             silo.AddStateIndex(Batched);
         if (settings.StoresInRaft)

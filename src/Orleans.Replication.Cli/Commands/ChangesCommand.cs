@@ -1,0 +1,74 @@
+using System.CommandLine;
+using System.Text;
+using Orleans.Replication.Cluster.Messages;
+using Orleans.Replication.Data;
+
+namespace Orleans.Replication.Cli;
+
+/// <summary><c>changes</c>: prints a feed of changes.</summary>
+internal sealed class ChangesCommand : DataCommand
+{
+    private const string Text = $$"""
+        Prints the changes of a feed as JSON Lines: a plain row for each state, and "{{StateRows.DeletedName}}":true for a deletion.
+
+        A line with "{{StateRows.CursorName}}" follows each page. A line with "{{StateRows.StartsOverName}}" means: forget all earlier rows.
+        """;
+
+    private readonly Argument<string> _name = new("NAME") { Description = "The feed, as 'status' names it." };
+
+    private readonly Option<string?> _after = new("--after")
+    {
+        Description = "Continues after this cursor. Default: begins with all states.",
+        HelpName = "CURSOR",
+    };
+
+    private readonly Option<bool> _follow = new("--follow") { Description = "Waits for further changes, until Ctrl+C." };
+
+    public ChangesCommand() : base("changes", Text)
+    {
+        Arguments.Add(_name);
+        Options.Add(_after);
+        Options.Add(_follow);
+    }
+
+    protected override async Task<int> AskAsync(AdminClient client, ParseResult arguments, Report report, CancellationToken cancellationToken)
+    {
+        var follows = arguments.GetValue(_follow);
+        var request = new ChangesRequest { Feed = arguments.GetRequiredValue(_name), Cursor = arguments.GetValue(_after) ?? "" };
+        var output = Tool.Of(arguments).OpenLines();
+        await using var closing = output.ConfigureAwait(false);
+        try
+        {
+            do
+            {
+                var page = await PrintPageAsync(client, request, output, cancellationToken).ConfigureAwait(false);
+                request.Cursor = page.Cursor;
+                request.Waits = page.IsAtEnd;
+            }
+            while (follows || !request.Waits);
+        }
+        catch (OperationCanceledException) when (follows && cancellationToken.IsCancellationRequested)
+        {
+            // Ctrl+C is the way to end it.
+        }
+
+        return ExitCodes.Done;
+    }
+
+    /// <summary>Prints a page only when it is complete. So each row is followed by a cursor that includes it.</summary>
+    private static async Task<ChangesReply> PrintPageAsync(
+        AdminClient client, ChangesRequest request, Stream output, CancellationToken cancellationToken)
+    {
+        using var rows = new MemoryStream();
+        var data = new DataRequest { Changes = request, PatienceMilliseconds = (uint)client.Timeout.TotalMilliseconds };
+        var page = (await client.AskAsync(new AdminRequest { Data = data }, group: "", rows, cancellationToken).ConfigureAwait(false)).Data.Changes;
+        if (request.Waits && rows.Length == 0 && !page.StartsOver)
+            return page;
+        if (page.StartsOver)
+            output.Write(Encoding.UTF8.GetBytes($"{{\"{StateRows.StartsOverName}\":true}}\n"));
+        rows.WriteTo(output);
+        output.Write(Encoding.UTF8.GetBytes($"{{\"{StateRows.CursorName}\":\"{page.Cursor}\"}}\n"));
+        await output.FlushAsync(CancellationToken.None).ConfigureAwait(false);
+        return page;
+    }
+}
