@@ -45,6 +45,7 @@
 #                                                         2,000,000 grain states of 1 KiB. About 8 minutes, and 20 GB of disk
 #   build/bench.sh indexes [--states N] [--rounds N]      queries, writes and builds of an index with 100,000 and a million states of 1 KiB, beside PostgreSQL
 #                                                         with an index on a JSON member. About 15 minutes, and 10 GB of disk
+#   build/bench.sh feeds [--states N] [--rounds N]        the processor time of a write with and without a feed, and how soon a reader gets a change. 2 minutes
 #   build/bench.sh churn [--cycles N...] [--callers N]    what a silo keeps after 10,000 and 100,000 cycles of short-lived grains with all kinds of data: records,
 #                                                         the size of a backup, the heap, and the time of reads
 #   build/bench.sh transports [--quick] [--json FILE] [--bytes N]
@@ -79,7 +80,7 @@ root="$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)"
 project="$root/tests/Orleans.Replication.Benchmarks"
 command=storage
 case "${1:-}" in
-  storage | hot | against | shards | kommander | day | clustering | recovery | restart | start | state-sizes | growth | indexes | churn | reads | calls | leases | directory | streams | dashboard | write-cost | overload | groups | data | points | transports | frames | json | checks) command="$1"; shift ;;
+  storage | hot | against | shards | kommander | day | clustering | recovery | restart | start | state-sizes | growth | indexes | feeds | churn | reads | calls | leases | directory | streams | dashboard | write-cost | overload | groups | data | points | transports | frames | json | checks) command="$1"; shift ;;
 esac
 
 # use_shop FOLDER: builds the application of 'day'.
@@ -91,7 +92,7 @@ use_shop() {
 arguments=()
 case "$command" in
   # The data lies beside the code and not in /tmp, which may be a memory disk: a write has to pay for its flush.
-  storage | hot | recovery | restart | start | state-sizes | growth | indexes | churn | reads | calls | leases | directory | streams | dashboard | write-cost | overload | groups | data | points) arguments=(--work "$root/artifacts/$command") ;;
+  storage | hot | recovery | restart | start | state-sizes | growth | indexes | feeds | churn | reads | calls | leases | directory | streams | dashboard | write-cost | overload | groups | data | points) arguments=(--work "$root/artifacts/$command") ;;
   day | clustering) use_shop "$project/Shop" ;;
   shards) arguments=(--work "$root/artifacts/shards" --callers 16 64 256 --shards 16) command=storage ;;
   against)

@@ -35,6 +35,7 @@ fi
 if is_for long drills longest; then
   need nft nftables
   need tc iproute2
+  compgen -G '/usr/lib/postgresql/*/bin/initdb' > /dev/null || missing+=(postgresql)
 fi
 if is_for long drills longest programs; then
   need sysctl procps
@@ -42,7 +43,6 @@ if is_for long drills longest programs; then
 fi
 if is_for long longest; then
   need redis-server redis-server
-  compgen -G '/usr/lib/postgresql/*/bin/initdb' > /dev/null || missing+=(postgresql)
   need mariadbd mariadb-server-core
 fi
 if is_for long longest programs; then

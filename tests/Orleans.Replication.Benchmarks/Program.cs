@@ -47,6 +47,7 @@ return await new RootCommand("Measures Orleans.Replication.")
     new GroupsCommand(),
     new GrowthCommand(),
     new IndexesCommand(),
+    new FeedsCommand(),
     new ChurnCommand(),
     new DataCommand(),
     new PointsCommand(),

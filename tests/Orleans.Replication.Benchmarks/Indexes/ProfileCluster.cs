@@ -101,6 +101,19 @@ internal sealed class ProfileCluster(SiloCluster cluster) : IAsyncDisposable
     public Task<TimeSpan> WaitUntilReadyAsync(CancellationToken cancellationToken) =>
         WaitAsync(phase => phase == "ready", cancellationToken);
 
+    /// <summary>Reads a page of the feed, on any silo.</summary>
+    public Task<(int Changes, string Cursor, bool IsAtEnd)> ReadFeedAsync(string? cursor) => _grains[Random.Shared.Next(Callers)].ReadFeed(cursor);
+
+    /// <summary>Writes a new state, on any silo.</summary>
+    public Task AddAsync(int key) => _grains[Random.Shared.Next(Callers)].Write(Profile.Indexed, key, etag: null, change: 0);
+
+    /// <summary>Returns the processor time of all silos since their start.</summary>
+    public async Task<TimeSpan> GetProcessorTimeAsync()
+    {
+        var times = await Task.WhenAll(_grains.Select(grain => grain.GetProcessorTime()));
+        return new(times.DistinctBy(one => one.Process).Sum(one => one.Time.Ticks));
+    }
+
     public async Task<long> GetPeakMebibytesAsync() =>
         (await Task.WhenAll(_grains.Select(grain => grain.GetPeakMebibytes()))).Max();
 

@@ -28,10 +28,15 @@ internal sealed class Profile
     /// <summary>Silos with this environment variable declare <see cref="ByEmail"/>.</summary>
     public const string IndexVariable = "BENCH_INDEX";
 
+    /// <summary>Silos with this environment variable declare <see cref="Feed"/>.</summary>
+    public const string FeedVariable = "BENCH_FEED";
+
     /// <summary>The environment variable with the connection string of PostgreSQL.</summary>
     public const string DatabaseVariable = "BENCH_POSTGRES";
 
     public static readonly StateIndex<Profile, string> ByEmail = new("email", Indexed, "state", profile => profile.Email);
+
+    public static readonly StateFeed<Profile> Feed = new("profiles", Indexed, "state");
 
     [Id(0)]
     public string Email { get; set; } = "";
@@ -82,7 +87,7 @@ internal interface IProfilesGrain : IGrainWithIntegerKey
     Task Fill(string type, int first, int count);
 
     /// <returns>The new etag.</returns>
-    Task<string> Write(string type, int key, string etag, int change);
+    Task<string> Write(string type, int key, string? etag, int change);
 
     Task Find(int key);
 
@@ -96,6 +101,10 @@ internal interface IProfilesGrain : IGrainWithIntegerKey
 
     [ResponseTimeout("00:10:00")]
     Task<int> Count();
+
+    Task<(int Changes, string Cursor, bool IsAtEnd)> ReadFeed(string? cursor);
+
+    Task<(int Process, TimeSpan Time)> GetProcessorTime();
 
     Task Rebuild();
 
@@ -143,7 +152,7 @@ internal sealed class ProfilesGrain(
         int PlaceOf(string text) => template.Span.IndexOf(Encoding.ASCII.GetBytes(text));
     });
 
-    public async Task<string> Write(string type, int key, string etag, int change)
+    public async Task<string> Write(string type, int key, string? etag, int change)
     {
         var state = new GrainState<Profile>(Profile.Of(key, change), etag);
         await storage.WriteStateAsync("state", IdOf(type, key), state);
@@ -189,6 +198,14 @@ internal sealed class ProfilesGrain(
     }
 
     public async Task<int> Count() => (int)await indexes.CountAsync(Profile.ByEmail);
+
+    public async Task<(int Changes, string Cursor, bool IsAtEnd)> ReadFeed(string? cursor)
+    {
+        var page = await ServiceProvider.GetRequiredService<IStateFeeds>().ReadAsync(Profile.Feed, cursor);
+        return (page.Changes.Count, page.Cursor, page.IsAtEnd);
+    }
+
+    public Task<(int Process, TimeSpan Time)> GetProcessorTime() => Task.FromResult((Environment.ProcessId, Environment.CpuUsage.TotalTime));
 
     public Task Rebuild() => Task.Run(() => rules.AnswerAsync(new() { Rebuild = Profile.ByEmail.Name }, default));
 

@@ -187,6 +187,8 @@ internal sealed record BenchSilo(string Folder, int SiloPort, int GatewayPort, S
                     silo.UseRaftClustering(options => typeof(RaftClusteringOptions).GetProperty("UseRaftDirectory")?.SetValue(options, false));
                 if (Environment.GetEnvironmentVariable(Indexes.Profile.IndexVariable) is not null)
                     silo.AddStateIndex(Indexes.Profile.ByEmail);
+                if (Environment.GetEnvironmentVariable(Indexes.Profile.FeedVariable) is not null)
+                    silo.AddStateFeed(Indexes.Profile.Feed);
                 if (Shards > 0)
                     silo.AddRaftGrainStorage(ShardSet, options => options.Group = ShardSet);
                 break;

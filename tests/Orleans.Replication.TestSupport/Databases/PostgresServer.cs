@@ -30,10 +30,15 @@ internal sealed class PostgresServer : IAsyncDisposable
         [_process.Id, .. File.ReadAllText($"/proc/{_process.Id}/task/{_process.Id}/children").Split(' ', StringSplitOptions.RemoveEmptyEntries).Select(int.Parse)];
 
     /// <summary>Makes the folder, starts the server and makes Orleans' tables.</summary>
+    public static Task<PostgresServer> StartAsync(string programs, string folder, CancellationToken cancellationToken) =>
+        StartAsync(programs, folder, hasOrleansTables: true, cancellationToken);
+
+    /// <summary>Makes the folder, and starts the server.</summary>
     /// <param name="programs">Where <c>initdb</c> and <c>postgres</c> are.</param>
     /// <param name="folder">Its data.</param>
+    /// <param name="hasOrleansTables">False leaves the database empty.</param>
     /// <param name="cancellationToken">Ends the waiting.</param>
-    public static async Task<PostgresServer> StartAsync(string programs, string folder, CancellationToken cancellationToken)
+    public static async Task<PostgresServer> StartAsync(string programs, string folder, bool hasOrleansTables, CancellationToken cancellationToken)
     {
         Directory.CreateDirectory(folder);
         var data = Path.Combine(folder, "data");
@@ -47,7 +52,9 @@ internal sealed class PostgresServer : IAsyncDisposable
         try
         {
             await Eventually.HoldsAsync(token => server.IsReadyAsync(token), "PostgreSQL to answer", cancellationToken);
-            await server.ExecuteAsync(await File.ReadAllTextAsync(Path.Combine(AppContext.BaseDirectory, "Databases", "postgresql.sql"), cancellationToken), cancellationToken);
+            var tables = Path.Combine(AppContext.BaseDirectory, "Databases", "postgresql.sql");
+            if (hasOrleansTables)
+                await server.ExecuteAsync(await File.ReadAllTextAsync(tables, cancellationToken), cancellationToken);
             return server;
         }
         catch
