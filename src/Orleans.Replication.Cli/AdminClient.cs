@@ -30,6 +30,27 @@ internal sealed class AdminClient(Tool tool, DialSettings settings, ISiloLink li
     public Task<AdminClient> ConnectToAsync(Multiaddr at, CancellationToken cancellationToken) =>
         ConnectAsync(tool, settings with { At = SiloSeeds.Parse([at.ToString()]) }, Group, cancellationToken);
 
+    /// <summary>Connects to a member at the first of its addresses that answers.</summary>
+    /// <exception cref="AdminException">The silo cannot be reached.</exception>
+    public async Task<AdminClient> ConnectToAsync(MemberStatus silo, CancellationToken cancellationToken)
+    {
+        AdminException? last = null;
+        foreach (var text in silo.Addresses)
+        {
+            try
+            {
+                if (Multiaddr.TryParse(text, null, out var address) && address.PeerId is not null)
+                    return await ConnectToAsync(address, cancellationToken).ConfigureAwait(false);
+            }
+            catch (AdminException error)
+            {
+                last = error;
+            }
+        }
+
+        throw last ?? new AdminException(ExitCodes.Unavailable, "Its address is unknown.");
+    }
+
     /// <summary>Sends a request, and waits for the response.</summary>
     /// <exception cref="AdminException">The silo refused or failed, or the connection was lost.</exception>
     public Task<AdminResponse> AskAsync(AdminRequest request, CancellationToken cancellationToken) => AskAsync(request, Group, null, cancellationToken);

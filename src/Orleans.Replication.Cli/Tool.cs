@@ -29,7 +29,7 @@ internal sealed class Tool : InvocationConfiguration
 
         // A key or a name may start with @, so the commands that take them read no response files.
         var parsing = new ParserConfiguration();
-        if (args is ["state" or "export" or "import", ..] or ["indexes", "find", ..])
+        if (args is ["state" or "sql" or "export" or "import", ..] or ["indexes", "find", ..])
             parsing.ResponseFileTokenReplacer = null;
         var arguments = root.Parse(args, parsing);
         var code = await arguments.InvokeAsync(this).ConfigureAwait(false);
@@ -44,7 +44,7 @@ internal sealed class Tool : InvocationConfiguration
         Commands for a running silo, over the network (--at): status, catalog, move, members, shards, incarnations, settings,
         can-stop, stores, streams, raise-version, transfer, snapshot, compact, backup.
         Commands for the data of grains: state list, state get, state put, state delete, state delete-all, state revert,
-        usage, export, import.
+        sql, usage, export, import.
         Commands for a folder with recovery points: points, merge, state history.
         Commands for local files, while the silo is stopped: keygen, verify, restore, migrate, log dump, recover, quarantine undo.
 
@@ -58,6 +58,7 @@ internal sealed class Tool : InvocationConfiguration
         new StateCommands(),
         new IndexesCommand(),
         new ExpiryCommand(),
+        new SqlCommand(),
         new UsageCommand(),
         new ChangesCommand(),
         new ExportCommand(),

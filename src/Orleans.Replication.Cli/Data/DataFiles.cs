@@ -67,12 +67,16 @@ internal static class DataFiles
     /// <summary>True if the standard error is a terminal.</summary>
     public static bool ShowsProgress => !Console.IsErrorRedirected;
 
+    /// <summary>Returns the terminal for progress. Call it only if <see cref="ShowsProgress"/>.</summary>
+    public static IAnsiConsole CreateErrorConsole() =>
+        AnsiConsole.Create(new() { Out = new AnsiConsoleOutput(Console.Error), Interactive = InteractionSupport.Yes });
+
     /// <summary>Runs work that reports how much of <paramref name="total"/> is done. A terminal shows a bar meanwhile.</summary>
     public static Task WithProgressAsync(string title, long total, Func<Action<long>, Task> work)
     {
         if (!ShowsProgress)
             return work(_ => { });
-        return AnsiConsole.Create(new() { Out = new AnsiConsoleOutput(Console.Error), Interactive = InteractionSupport.Yes })
+        return CreateErrorConsole()
             .Progress()
             .Columns(new TaskDescriptionColumn(), new ProgressBarColumn(), new PercentageColumn(), new RemainingTimeColumn())
             .AutoClear(true)

@@ -1,5 +1,4 @@
 using Orleans.Replication.Cluster.Messages;
-using Orleans.Replication.Libp2p;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Storage;
 
@@ -83,20 +82,6 @@ internal sealed class SetDownload(AdminClient first, AdminRequest request) : IAs
     {
         if (_others.TryGetValue(silo.PeerId, out var client))
             return client;
-        AdminException? last = null;
-        foreach (var text in silo.Addresses)
-        {
-            try
-            {
-                if (Multiaddr.TryParse(text, null, out var address) && address.PeerId is not null)
-                    return _others[silo.PeerId] = await first.ConnectToAsync(address, cancellationToken).ConfigureAwait(false);
-            }
-            catch (AdminException error)
-            {
-                last = error;
-            }
-        }
-
-        throw last ?? new AdminException(ExitCodes.Unavailable, "Its address is unknown.");
+        return _others[silo.PeerId] = await first.ConnectToAsync(silo, cancellationToken).ConfigureAwait(false);
     }
 }

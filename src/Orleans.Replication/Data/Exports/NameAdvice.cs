@@ -55,7 +55,8 @@ internal static class NameAdvice
         return $"{subject} '{name}'. {Nearest("name", name, known.Select(one => (one, one)))}";
     }
 
-    private static string Nearest(string noun, string typed, IEnumerable<(string Name, string Spelling)> known)
+    /// <summary>Returns a sentence with the known names that are nearest to a typed one. There must be at least one.</summary>
+    public static string Nearest(string noun, string typed, IEnumerable<(string Name, string Spelling)> known)
     {
         var compared = typed[..Math.Min(typed.Length, MaxComparedCharacters)].ToUpperInvariant();
         var ranked = known.Distinct()

@@ -1,0 +1,54 @@
+using System.Runtime.InteropServices;
+using Orleans.Replication.Raft.Storage;
+
+namespace Orleans.Replication.Cli;
+
+/// <summary>A folder for the rows of one query. Only its owner can read it, and it is removed when the command or the process ends.</summary>
+internal sealed class ScratchFolder : IDisposable
+{
+    private readonly PosixSignalRegistration _hangUp;
+    private int _files;
+
+    /// <param name="parent">Null for the system's temporary folder.</param>
+    public ScratchFolder(string? parent)
+    {
+        if (parent is not null && !Directory.Exists(parent))
+            throw new ArgumentException($"The folder '{parent}' of --scratch does not exist.");
+        Location = DataFiles.TemporaryName(parent);
+        PrivateFile.CreateFolder(Location);
+
+        // After Ctrl+C, the process ends without its finally blocks if a write to a pager still blocks. A closed terminal ends it at once.
+        AppDomain.CurrentDomain.ProcessExit += OnExit;
+        _hangUp = PosixSignalRegistration.Create(PosixSignal.SIGHUP, _ => OnExit(null, EventArgs.Empty));
+    }
+
+    public string Location { get; }
+
+    /// <summary>Returns the path for another file with JSON Lines.</summary>
+    public string NewPath() => Path.Combine(Location, FormattableString.Invariant($"{++_files}.json"));
+
+    public void Dispose()
+    {
+        AppDomain.CurrentDomain.ProcessExit -= OnExit;
+        _hangUp.Dispose();
+        Remove();
+    }
+
+    private void Remove()
+    {
+        if (Directory.Exists(Location))
+            HeldFiles.DeleteFolder(Location);
+    }
+
+    private void OnExit(object? sender, EventArgs arguments)
+    {
+        try
+        {
+            Remove();
+        }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+        {
+            Console.Error.WriteLine($"Delete '{Location}'. It may still have rows: {error.Message}");
+        }
+    }
+}
