@@ -13,7 +13,6 @@ public sealed class EditTests(Builds builds) : IClassFixture<Builds>
     [Theory]
     [InlineData(typeof(Edits.RenamedMember), "'After.Coins' was 'Gold', and keeps its stored value")]
     [InlineData(typeof(Edits.RenamedValue), "reads a stored AfterKind.Active as Enabled")]
-    [InlineData(typeof(Edits.DoubleToDecimal), "'After.Price' was stored as double. As decimal, a record with NaN")]
     public void A_safe_edit_that_may_surprise_gets_a_note(Type edit, string note) =>
         Assert.Contains(note, Assert.Single(Compare(Builds.Binary, edit).Notes), StringComparison.Ordinal);
 
@@ -22,6 +21,11 @@ public sealed class EditTests(Builds builds) : IClassFixture<Builds>
     [InlineData(Builds.Json)]
     public void A_class_with_ever_larger_type_arguments_is_compared(string format) =>
         AssertVerdict(Safe, Compare(format, typeof(Edits.Endless)));
+
+    [Fact]
+    public void A_double_that_becomes_a_decimal_in_JSON_has_a_note_on_its_range() => Assert.Contains(
+        "'After.Price' was stored as double. As decimal, a record with NaN",
+        Assert.Single(Compare(Builds.Json, typeof(Edits.DoubleToDecimal)).Notes), StringComparison.Ordinal);
 
     [Fact]
     public void A_time_that_gets_an_offset_has_a_note_on_the_time_zone() =>

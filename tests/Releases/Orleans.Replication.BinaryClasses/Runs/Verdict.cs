@@ -13,15 +13,17 @@ internal sealed class Verdict(ClassPair pair, bool isUndone, ContractSet writer,
 
     private Member Edited => pair.Former.Except(pair.Next).First();
 
+    private string NewNumber => pair.Next.Except(pair.Former).Single().Type;
+
     /// <summary>
     /// True if the reader drops a stored member, and the edit does not only remove. The reads confirm that the same members
     /// have no value: see <see cref="Comparison"/>.
     /// </summary>
     private bool LosesValue => HasOwnMember(pair.Former, pair.Next) && HasOwnMember(pair.Next, pair.Former);
 
-    /// <summary>An undone change of a number narrows it, unless it was an enum.</summary>
+    /// <summary>An undone change of a number narrows it, unless it was an enum. A decimal gets the error of a stored double.</summary>
     private bool MustBreak => LosesValue
-        || (pair.ChangesNumber && isUndone && !pair.Next.Except(pair.Former).Single().Type.Contains("Level"));
+        || (pair.ChangesNumber && (isUndone ? !NewNumber.Contains("Level") : NewNumber.Contains("decimal")));
 
     /// <summary>Undoing these edits moves members, which the manual does not call safe.</summary>
     private bool MayBreak => MustBreak || (isUndone && pair.Edit is Edit.RenameBesideNew or Edit.PullUp) || HindersKeeping;
