@@ -25,6 +25,10 @@ internal static class StateRuleBreaks
     [
         new("index: loads are not followed", typeof(IndexTable), nameof(IndexTable.Follow), nameof(OnlyCommands), World),
         new("index: former entries stay", typeof(Selection), nameof(Selection.Decode), nameof(NoFormerKeys), World),
+        new("index: replicas count nothing", typeof(RecordCounting), nameof(RecordCounting.Add), nameof(Nothing), World)
+        {
+            Rule = Visitors.Answers,
+        },
         new("index: a leader without it keeps it", typeof(DerivedTable), "Drop", nameof(OnlyByTheKeeper),
             Of(nameof(Indexes.A_leader_without_the_declaration_drops_the_index_with_its_first_write))),
         new("index: queries ignore the phase", typeof(IndexHeader), nameof(IndexHeader.Phase), nameof(ReadyForQueries),

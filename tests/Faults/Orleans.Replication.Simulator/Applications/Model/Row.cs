@@ -138,6 +138,15 @@ internal sealed class Row(Deployment deployment, Findings findings, Kind kind, s
         }
     }
 
+    /// <summary>Begins a read of this grain's data that runs beside its writes.</summary>
+    /// <returns>Call it at the end of the read. It returns what the read may have seen; null if that is unknown.</returns>
+    public Func<Content?> BeginRead()
+    {
+        var before = Expected;
+        var epoch = _epoch;
+        return () => _epoch - epoch <= 1 ? before.Or(Expected) : null;
+    }
+
     /// <summary>Requires that the grain accepts a write, and then has all its numbers.</summary>
     public async Task CheckAsync()
     {

@@ -51,6 +51,7 @@ internal sealed class Users(Deployment deployment, IReadOnlyList<Row> rows)
         {
             await (Sim.Chance(0.6) ? row.AddAsync() : (Task)row.ReadAsync());
             await row.QueryAsync();
+            await CountedRows.CheckAsync(deployment, [.. rows.Where(other => other.Kind.Type == row.Kind.Type)]);
             await Task.WhenAny(_paused.Task, Sim.Delay(Sim.Between(0.03, 1) * (Ms(400) + (Sim.Now - began))));
         }
     }
