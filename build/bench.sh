@@ -72,6 +72,8 @@
 #                                                         under load, a restore, and the deletion by type; each with its time and the peak memory of tool and silos
 #   build/bench.sh data [COUNT] --replace                 only its last step: replaces a dictionary of COUNT items, and one of a tenth
 #   build/bench.sh against COMMIT data [COUNT]            only its import, with the silos and the tool of this commit and of another one in turn
+#   build/bench.sh sql [COUNT...] [--rounds N]            'sql' beside 'export' for 20,000 and 200,000 small states, binary and JSON: the median times, the peak
+#                                                         memory of tool and silos, and the longest write during a query
 #   build/bench.sh against COMMIT indexes                 queries, writes and a build of an index, on silos of both commits in turn
 #   build/bench.sh points [--states N...] [--writes N]    recovery points with 100,000 and a million states: their size, 'merge', 'state history' and 'state revert'; then
 #                                                         writes with and without points, and the holds of one group and of 16 shards. About 12 minutes
@@ -80,7 +82,7 @@ root="$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)"
 project="$root/tests/Orleans.Replication.Benchmarks"
 command=storage
 case "${1:-}" in
-  storage | hot | against | shards | kommander | day | clustering | recovery | restart | start | state-sizes | growth | indexes | feeds | churn | reads | calls | leases | directory | streams | dashboard | write-cost | overload | groups | data | points | transports | frames | json | checks) command="$1"; shift ;;
+  storage | hot | against | shards | kommander | day | clustering | recovery | restart | start | state-sizes | growth | indexes | feeds | churn | reads | calls | leases | directory | streams | dashboard | write-cost | overload | groups | data | sql | points | transports | frames | json | checks) command="$1"; shift ;;
 esac
 
 # use_shop FOLDER: builds the application of 'day'.
@@ -92,7 +94,7 @@ use_shop() {
 arguments=()
 case "$command" in
   # The data lies beside the code and not in /tmp, which may be a memory disk: a write has to pay for its flush.
-  storage | hot | recovery | restart | start | state-sizes | growth | indexes | feeds | churn | reads | calls | leases | directory | streams | dashboard | write-cost | overload | groups | data | points) arguments=(--work "$root/artifacts/$command") ;;
+  storage | hot | recovery | restart | start | state-sizes | growth | indexes | feeds | churn | reads | calls | leases | directory | streams | dashboard | write-cost | overload | groups | data | sql | points) arguments=(--work "$root/artifacts/$command") ;;
   day | clustering) use_shop "$project/Shop" ;;
   shards) arguments=(--work "$root/artifacts/shards" --callers 16 64 256 --shards 16) command=storage ;;
   against)

@@ -53,7 +53,7 @@ packages_in() {
 pack() {
   mkdir -p artifacts && cd artifacts || return
   print_solution $(ls ../src/*/*.csproj | grep -v Nethermind) > Packages.slnx &&
-    dotnet pack Packages.slnx --configuration Release --verbosity quiet --output "$work/feed"
+    dotnet pack Packages.slnx --configuration Release --verbosity quiet --output "$work/feed" -p:ToolForThisPlatform=true
 }
 
 # NuGet's cache may have older packages with the same version. The programs get a cache with links to all others.

@@ -3,7 +3,7 @@ FROM mcr.microsoft.com/dotnet/sdk:11.0 AS build
 COPY . /source
 # ReadyToRun compiles the code in advance, so that a silo starts sooner.
 RUN dotnet publish /source/samples/Containers/Shop -o /app --use-current-runtime -p:PublishReadyToRun=true
-RUN dotnet publish /source/src/Orleans.Replication.Cli -o /tool
+RUN dotnet publish /source/src/Orleans.Replication.Cli -o /tool --use-current-runtime
 
 FROM mcr.microsoft.com/dotnet/aspnet:11.0
 COPY --from=build /app /app

@@ -50,6 +50,7 @@ return await new RootCommand("Measures Orleans.Replication.")
     new FeedsCommand(),
     new ChurnCommand(),
     new DataCommand(),
+    new SqlCommand(),
     new PointsCommand(),
     new ServePartitionsCommand(),
 }.Parse(args).InvokeAsync();

@@ -10,7 +10,8 @@ internal sealed class SqlCommand : DataCommand
         "QUERY", "Statements in DuckDB's SQL, or - for the standard input. A table is TYPE.STATE, or TYPE if the grain type has one state.");
 
     private readonly Option<bool> _tables = new("--tables") { Description = "Lists the tables and their columns." };
-    private readonly Option<bool> _csv = new("--csv") { Description = "Writes CSV with a header. A text that looks like a formula gets a ' first." };
+    private readonly Option<bool> _csv = new("--csv") { Description = "Writes CSV. A text that looks like a formula gets a ' in front." };
+    private readonly Option<bool> _partial = new("--partial") { Description = "Answers without migrated rows whose grain is not certain." };
     private readonly Option<string?> _prefix = DataFiles.VerbatimOption(
         "--prefix", "TEXT", "Reads only grains whose key starts with this text, in each table of the query.");
 
@@ -19,7 +20,7 @@ internal sealed class SqlCommand : DataCommand
         _query.Arity = ArgumentArity.ZeroOrOne;
         Scratch.Description = "The folder for the rows, and for what does not fit in memory. Default: the system's temporary folder.";
         Arguments.Add(_query);
-        foreach (var option in (Option[])[_tables, _csv, _prefix, Scratch])
+        foreach (var option in (Option[])[_tables, _csv, _prefix, _partial, Scratch])
             Options.Add(option);
     }
 
@@ -52,7 +53,9 @@ internal sealed class SqlCommand : DataCommand
         var form = arguments.GetValue(_csv) ? ResultForm.Csv : arguments.GetValue<bool>("--json") ? ResultForm.Json : ResultForm.Table;
         var printer = new ResultPrinter(tool.OpenOutput(), form, tool.EscapesJson);
         using var folder = new ScratchFolder(arguments.GetValue(Scratch)?.FullName);
-        var silos = new TableSource(client, ListedText.Parse(arguments.GetValue(_prefix) ?? ""));
+        List<string> notes = [];
+        var prefix = ListedText.Parse(arguments.GetValue(_prefix) ?? "");
+        var silos = new TableSource(client, prefix, arguments.GetValue(_partial) ? notes.Add : null);
         await using var closing = silos.ConfigureAwait(false);
         if (arguments.GetValue(_query) is not { } query)
         {
@@ -75,7 +78,8 @@ internal sealed class SqlCommand : DataCommand
                 printer.Print(result, cancellationToken);
         }
 
-        NoteAdvice(arguments, session.DescribeMoment());
+        foreach (var note in notes.Append(session.DescribeMoment()).Where(note => note.Length > 0))
+            Note(arguments, note);
         return ExitCodes.Done;
     }
 

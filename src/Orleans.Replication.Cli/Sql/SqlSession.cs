@@ -1,7 +1,6 @@
 using System.Globalization;
 using System.Text.RegularExpressions;
 using Orleans.Replication.Cluster.Messages;
-using Orleans.Replication.Data;
 
 namespace Orleans.Replication.Cli;
 
@@ -12,9 +11,6 @@ namespace Orleans.Replication.Cli;
 /// <param name="hasKeyAlias">True to give each table the column <c>key</c> too, unless its class has such a member.</param>
 internal sealed partial class SqlSession(SqlEngine engine, TableSource silos, TableNames names, ScratchFolder folder, bool hasKeyAlias)
 {
-    /// <summary>DuckDB's own default for the longest line of JSON.</summary>
-    private const long MinLineBytes = 16 << 20;
-
     private const string Running = "Running the query";
 
     private readonly Dictionary<StateTable, FetchedTable> _fetched = [];
@@ -61,11 +57,6 @@ internal sealed partial class SqlSession(SqlEngine engine, TableSource silos, Ta
 
     private static string Wrap(string statement) => $"(\n{statement}\n)";
 
-    private static string SelectionOf(TableColumn column, string table) => SqlTypes.Queried(column, table) is var type
-        && type == SqlTypes.Read(column, table)
-            ? SqlText.Name(column.Name)
-            : $"CAST({SqlText.Name(column.Name)} AS {type}) AS {SqlText.Name(column.Name)}";
-
     private async Task<SqlResult?> TryAsync(string statement, ResultForm form, CancellationToken cancellationToken)
     {
         if (await DescribeAsync(statement, cancellationToken).ConfigureAwait(false) is { } columns)
@@ -104,8 +95,8 @@ internal sealed partial class SqlSession(SqlEngine engine, TableSource silos, Ta
         var selection = form == ResultForm.Json ? "*" : string.Join(", ", texts);
         try
         {
-            await engine.ExecuteAsync($"COPY (SELECT {selection} FROM {Wrap(statement)}) TO {SqlText.Literal(path)} (FORMAT json)", cancellationToken)
-                .ConfigureAwait(false);
+            var copy = $"COPY (SELECT {selection} FROM {Wrap(statement)}) TO {SqlText.Literal(path)} (FORMAT json)";
+            await engine.ExecuteAsync(copy, cancellationToken).ConfigureAwait(false);
             return new(path, columns);
         }
         catch (QueryException error)
@@ -117,31 +108,20 @@ internal sealed partial class SqlSession(SqlEngine engine, TableSource silos, Ta
         static string OneLess(Match line) => (int.Parse(line.Value, CultureInfo.InvariantCulture) - 1).ToString(CultureInfo.InvariantCulture);
     }
 
-    /// <summary>A view reads the file in each query. So the rows are never all in memory, and no statement can change them.</summary>
     private async Task CreateViewAsync(TableName name, Action<string> show, CancellationToken cancellationToken)
     {
         var table = names.NameOf(name.Table);
         if (!_fetched.TryGetValue(name.Table, out var fetched))
         {
             show($"Reading {table}");
-            fetched = await silos.FetchAsync(name.Table, table, folder.NewPath(), rows => show($"Reading {table}: {rows:N0} states"), cancellationToken)
-                .ConfigureAwait(false);
+            fetched = await silos.FetchAsync(name.Table, table, folder.NewPath(), Progressed, cancellationToken).ConfigureAwait(false);
             _fetched.Add(name.Table, fetched);
         }
 
-        var columns = fetched.Rows.Columns;
-        var selection = columns.Select(column => SelectionOf(column, table));
-        if (hasKeyAlias && !columns.Any(column => SqlText.AreSame(column.Name, "key")))
-            selection = selection.Append($"{StateRows.KeyName} AS key");
-        var types = columns.Select(column => $"{SqlText.Literal(column.Name)}: {SqlText.Literal(SqlTypes.Read(column, table))}");
-        var schema = $"memory.{SqlText.Name(name.Schema ?? "main")}";
-        var sql = string.Create(CultureInfo.InvariantCulture, $$"""
-            CREATE SCHEMA IF NOT EXISTS {{schema}};
-            CREATE VIEW {{schema}}.{{SqlText.Name(name.Name)}} AS SELECT {{string.Join(", ", selection)}} FROM read_json(
-                {{SqlText.Literal(fetched.Path)}}, format = 'newline_delimited', records = true, hive_partitioning = false,
-                maximum_object_size = {{Math.Max(MinLineBytes, fetched.Rows.LongestRowBytes + 1)}}, columns = { {{string.Join(", ", types)}} });
-            """);
+        var sql = TableView.Define(name, fetched, table, hasKeyAlias);
         await engine.ExecuteAsync(sql, cancellationToken).ConfigureAwait(false);
+
+        void Progressed(long rows) => show($"Reading {table}: {rows:N0} states");
     }
 
     [GeneratedRegex("""\ACatalog Error: Table with name (?:"(?<name>.+?)" does not exist because|(?<name>.+?) does not exist!)""")]

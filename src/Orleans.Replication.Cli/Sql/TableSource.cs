@@ -7,7 +7,8 @@ internal sealed record FetchedTable(string Path, RowsReply Rows);
 
 /// <summary>Gets the tables and their rows from the silos. If the first silo lacks a grain class, it asks the other members.</summary>
 /// <param name="prefix">The start of the keys to read; empty for all.</param>
-internal sealed class TableSource(AdminClient first, string prefix) : IAsyncDisposable
+/// <param name="warn">Receives a note for a table that may lack rows; null to refuse such a table.</param>
+internal sealed class TableSource(AdminClient first, string prefix, Action<string>? warn) : IAsyncDisposable
 {
     private readonly List<(AdminClient Client, IReadOnlyList<StateTable> Tables)> _others = [];
 
@@ -39,6 +40,13 @@ internal sealed class TableSource(AdminClient first, string prefix) : IAsyncDisp
         using var rows = new CountedLines(file, progressed);
         var request = new RowsRequest { GrainType = table.GrainType, StateName = table.StateName, KeyPrefix = prefix };
         var reply = await AskAsync(client, new() { Rows = request }, rows, cancellationToken).ConfigureAwait(false);
+        if (reply.UncertainRows == 0)
+            return new(path, reply.Rows);
+
+        var doubt = $"{reply.UncertainRows:N0} rows of a former store may belong to the table {name}, but their grain is not certain.";
+        if (warn is null)
+            throw new AdminException(ExitCodes.NotDone, $"{doubt} A grain takes its row at its first call. --partial answers without them.");
+        warn($"{doubt} They are left out.");
         return new(path, reply.Rows);
     }
 
@@ -48,7 +56,9 @@ internal sealed class TableSource(AdminClient first, string prefix) : IAsyncDisp
             await client.DisposeAsync().ConfigureAwait(false);
     }
 
-    private static async Task<DataReply> AskAsync(AdminClient client, DataRequest request, Stream? rows, CancellationToken cancellationToken)
+    /// <summary>Sends a request that only reads.</summary>
+    /// <exception cref="AdminException">The silo refused or failed, or is too old for the request.</exception>
+    public static async Task<DataReply> AskAsync(AdminClient client, DataRequest request, Stream? rows, CancellationToken cancellationToken)
     {
         try
         {
@@ -57,16 +67,19 @@ internal sealed class TableSource(AdminClient first, string prefix) : IAsyncDisp
         catch (AdminException error)
         {
             // An older silo takes a request that it does not know for a change, and so asks a reader for the highest role.
-            var isOlder = error.Message.Contains("does not know the request", StringComparison.Ordinal)
-                || error.Message.Contains("this command needs Administrator", StringComparison.Ordinal);
-            throw isOlder && request.Tables is not null
-                ? new AdminException(ExitCodes.NotDone, $"The version of silo {client.Silo} has no 'sql'. Update the silo.", error)
-                : new AdminException(error.ExitCode, error.Message.Replace(" The request may still have an effect.", "", StringComparison.Ordinal), error);
+            if (error.Message.StartsWith("This silo's version does not know", StringComparison.Ordinal)
+                || error.Message.Contains("this command needs Administrator", StringComparison.Ordinal))
+                throw new AdminException(ExitCodes.NotDone, $"The version of silo {client.Silo} has no 'sql'. Update the silo.", error);
+            var message = error.Message.Replace(" The request may still have an effect.", "", StringComparison.Ordinal);
+            throw new AdminException(error.ExitCode, message, error);
         }
     }
 
-    private async Task<IReadOnlyList<StateTable>> ListAsync(AdminClient client, CancellationToken cancellationToken) =>
-        (await AskAsync(client, new() { Tables = new() { WithColumns = _withColumns } }, rows: null, cancellationToken).ConfigureAwait(false)).Tables;
+    private async Task<IReadOnlyList<StateTable>> ListAsync(AdminClient client, CancellationToken cancellationToken)
+    {
+        var request = new DataRequest { Tables = new() { WithColumns = _withColumns } };
+        return (await AskAsync(client, request, rows: null, cancellationToken).ConfigureAwait(false)).Tables;
+    }
 
     private async Task<(AdminClient Client, StateTable Table)> FindAsync(StateTable table, CancellationToken cancellationToken)
     {
@@ -75,7 +88,8 @@ internal sealed class TableSource(AdminClient first, string prefix) : IAsyncDisp
         for (var at = 0; at < _others.Count || await AskNextAsync(cancellationToken).ConfigureAwait(false); at++)
         {
             var (client, tables) = _others[at];
-            if (tables.FirstOrDefault(one => one.GrainType == table.GrainType && one.StateName == table.StateName) is { NeedsOtherSilo: false } found)
+            var found = tables.FirstOrDefault(one => one.GrainType == table.GrainType && one.StateName == table.StateName);
+            if (found is { NeedsOtherSilo: false })
                 return (client, found);
         }
 

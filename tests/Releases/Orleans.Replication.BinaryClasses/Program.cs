@@ -22,6 +22,7 @@ async Task<int> RunAsync(ParseResult given)
     await using var next = builds[1];
     var trials = new Trial[pairs.Length];
     await Parallel.ForAsync(0, pairs.Length, async (index, _) => trials[index] = await Trial.RunAsync(pairs[index], former, next));
+    await RowTrials.RunAsync(trials, next);
     if (given.GetValue(show) is not null)
         Report.Show(trials[0]);
     return Report.Summarize(trials) == 0 ? 0 : 1;

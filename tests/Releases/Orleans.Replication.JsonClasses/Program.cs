@@ -55,6 +55,7 @@ async Task<int> RunAsync(ParseResult given)
         var library = AssemblyLoadContext.Default.LoadFromStream(image);
         var failed = RoundTripReport.Run(library, trials);
         failed.UnionWith(ContractReport.Run(library, trials));
+        failed.UnionWith(await RowReport.RunAsync(library, trials));
         return Report.Summarize(trials, failed) == 0 ? 0 : 1;
     }
     finally

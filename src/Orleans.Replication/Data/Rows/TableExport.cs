@@ -35,14 +35,7 @@ internal sealed class TableExport(DataMap map, DataRoutes routes, IDeclaredState
         var shown = new ShownEntries(reader, services);
         var records = shown.ReadAsync(filter, grain: null, withValues: true, cancellationToken);
         var reply = await WriteAsync(table, records, destination, cancellationToken).ConfigureAwait(false);
-        if (shown.UncertainRows > 0)
-        {
-            throw new RpcException(
-                FailureKind.Rejected,
-                $"{shown.UncertainRows:N0} rows of a former store may be states of this table, but their grain is not certain. A grain takes "
-                + "its row at its first call. 'state list --type sys.moved-row' shows the rows.");
-        }
-
+        reply.UncertainRows = shown.UncertainRows;
         reply.Rows.Moments.AddRange(_moments.Select(moment => new GroupMoment { Group = moment.Group, Counter = moment.Counter }));
         return reply;
     }

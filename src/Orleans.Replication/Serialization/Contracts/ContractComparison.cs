@@ -210,7 +210,7 @@ internal sealed partial class ContractComparison
         if ((stored.Name, read.Name) is ("DateTime", "DateTimeOffset"))
             Note(path, "was stored as DateTime. A value without a Kind gets the offset of the silo's time zone. UTC stays UTC.");
         if (FrameworkTypes.LimitsRange(stored.Name, read.Name) && IsBinary)
-            Break(path, $"was stored as {stored}. As {read}, it gets the error of that type: the double 0.1 is 0.10000000000000000555. {KeepType}");
+            Break(path, $"was stored as {stored}. As {read}, it gets the error of that type, as in 0.10000000000000000555. {KeepType}");
         else if (FrameworkTypes.LimitsRange(stored.Name, read.Name))
             Note(path, $"was stored as {stored}. As {read}, a record with NaN, infinity or a number beyond ±7.9e28 cannot be read.");
         return true;

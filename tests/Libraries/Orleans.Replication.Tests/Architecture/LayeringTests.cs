@@ -67,6 +67,15 @@ public sealed class LayeringTests
         Assert.Empty(users);
     }
 
+    /// <summary>The silos get no SQL engine, and the other commands of the tool do not load one.</summary>
+    [Fact]
+    public void Only_one_class_of_the_tool_uses_DuckDB() => PackageLayers.AssertOnly(
+        from file in Directory.EnumerateFiles(Path.Combine(Root, "src"), "*.cs*", SearchOption.AllDirectories)
+        where Path.GetExtension(file) is ".cs" or ".csproj" && !file.Split(Path.DirectorySeparatorChar).Contains("obj")
+        where File.ReadAllText(file).Contains("DuckDB.NET", StringComparison.Ordinal)
+        select Path.GetFileName(file),
+        "Orleans.Replication.Cli.csproj", "SqlEngine.cs");
+
     [Fact]
     public void The_public_types_of_the_Raft_package_do_not_expose_the_consensus_engine_or_the_store()
     {

@@ -31,8 +31,10 @@ internal sealed class Build : IAsyncDisposable
     public Type[] CommonTypes => field ??= Array.FindAll(_classes.GetExportedTypes(), type =>
         type is { Namespace: "Classes", IsAbstract: false, IsGenericType: false } && !type.IsAssignableTo(Find("IEdited")));
 
+    public TypeManifestOptions Manifest => _services.GetRequiredService<IOptions<TypeManifestOptions>>().Value;
+
     /// <summary>The generated serializers, by the names of their classes.</summary>
-    private ILookup<string, Type> Codecs => field ??= _services.GetRequiredService<IOptions<TypeManifestOptions>>().Value
+    private ILookup<string, Type> Codecs => field ??= Manifest
         .Serializers.Where(codec => codec.Assembly == _classes).ToLookup(codec => codec.Name.Replace("Codec_", ""));
 
     /// <summary>Returns the former build and the next one.</summary>
