@@ -35,8 +35,9 @@ if [ ! -e "$folder/built" ]; then
   touch "$folder/built"
 fi
 if [[ $# -eq 2 && ! -e "$folder/packed" ]]; then
-  (cd "$folder/source" &&
-    dotnet pack Release.slnx "${options[@]}" --no-build --output "$folder/feed" -p:WarnOnPackingNonPackableProject=false) >&2
+  # The tool runs from its build. Its packages would need another build for each platform.
+  (cd "$folder/source" && grep -v '\.Cli\.csproj' Release.slnx > Packed.slnx &&
+    dotnet pack Packed.slnx "${options[@]}" --no-build --output "$folder/feed" -p:WarnOnPackingNonPackableProject=false) >&2
   touch "$folder/packed"
 fi
 echo "$folder"

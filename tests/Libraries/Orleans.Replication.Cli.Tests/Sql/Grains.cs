@@ -26,7 +26,7 @@ public sealed class TicketGrain([PersistentState("ticket")] IPersistentState<Tic
 
 public interface IShardedGrain : IHolder<Ticket>, IGrainWithStringKey;
 
-public sealed class ShardedGrain([PersistentState("ticket", "sharded")] IPersistentState<Ticket> state) : Holder<Ticket>(state), IShardedGrain;
+public sealed class ShardedGrain([PersistentState("part", "sharded")] IPersistentState<Ticket> state) : Holder<Ticket>(state), IShardedGrain;
 
 public interface IAgentGrain : IHolder<Agent>, IGrainWithIntegerKey;
 

@@ -164,11 +164,11 @@ public sealed class QueryTests(SqlSilos silos) : IClassFixture<SqlSilos>
     public async Task All_shards_are_read_and_are_reported_as_several_moments()
     {
         for (var number = 1; number <= 20; number++)
-            await Grains.GetGrain<IShardedGrain>($"{number}").Put(new() { Cost = number });
+            await Grains.GetGrain<IShardedGrain>($"{number}").Put(new() { Cost = number + 0.25m });
 
         var result = await silos.SqlAsync("SELECT count(*) AS n, sum(Cost) AS cost FROM sharded", "--csv");
 
-        Assert.Equal("n,cost\n20,210", result.Output);
+        Assert.Equal("n,cost\n20,215.00", result.Output);
         Assert.Contains("may not be of one moment, because they are from 3 groups or shards", result.Error, StringComparison.Ordinal);
     }
 
