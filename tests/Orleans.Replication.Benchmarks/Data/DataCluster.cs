@@ -24,6 +24,10 @@ internal sealed class DataCluster(string folder, params string[] settings) : IAs
     /// <summary>The limit for the heap of the tool; null for none.</summary>
     public long? ToolHeapBytes { get; init; }
 
+    /// <summary>The tool of the same checkout. Its copy beside the program lacks the libraries that ASP.NET Core has.</summary>
+    private string Tool => Path.GetFullPath(
+        "../../../../../src/Orleans.Replication.Cli/bin/Release/net11.0/orleans-replication.dll", Path.GetDirectoryName(Program)!);
+
     /// <param name="more">Further settings, until the next start.</param>
     public async Task StartAsync(CancellationToken cancellationToken, params string[] more)
     {
@@ -49,8 +53,7 @@ internal sealed class DataCluster(string folder, params string[] settings) : IAs
     /// <exception cref="InvalidOperationException">The tool has failed.</exception>
     public async Task RunToolAsync(string[] arguments, Action<string>? output, CancellationToken cancellationToken)
     {
-        var start = new ProcessStartInfo(
-            "dotnet", [Path.Combine(Path.GetDirectoryName(Program)!, "orleans-replication.dll"), .. arguments])
+        var start = new ProcessStartInfo("dotnet", [Tool, .. arguments])
         {
             RedirectStandardOutput = true,
             RedirectStandardError = true,

@@ -5,6 +5,7 @@ using System.Runtime.CompilerServices;
 using System.Text.Json;
 using System.Text.RegularExpressions;
 using Newtonsoft.Json;
+using Newtonsoft.Json.Linq;
 
 namespace Orleans.Replication.RowChecks;
 
@@ -40,13 +41,23 @@ internal sealed partial class RowComparison(JsonSerializerSettings? json)
             return $" is {found.GetRawText()}, not an object";
         foreach (var (name, value) in MembersOf(owner))
         {
-            var matching = found.EnumerateObject().Where(one => one.Name.Equals(name.TrimStart('_'), StringComparison.OrdinalIgnoreCase)).ToList();
+            var matching = Named(name.TrimStart('_'));
+
+            // JSON stores a private field under the name of the getter that returns it.
+            if (matching is [] && json is not null && value is not null)
+                matching = Named(owner.GetType().GetProperties().FirstOrDefault(getter => Returns(getter, owner, value))?.Name);
             if ((matching is [var only] ? Find(value, only.Value) : " is missing") is { } fault)
                 return $".{name}{fault}";
         }
 
         return null;
+
+        List<JsonProperty> Named(string? name) =>
+            [.. found.EnumerateObject().Where(one => one.Name.Equals(name, StringComparison.OrdinalIgnoreCase))];
     }
+
+    private static bool Returns(PropertyInfo getter, object owner, object value) =>
+        getter.SetMethod is null && getter.PropertyType.IsInstanceOfType(value) && ReferenceEquals(getter.GetValue(owner), value);
 
     private static IEnumerable<object?> PartsOf(object value) => value switch
     {
@@ -113,10 +124,12 @@ internal sealed partial class RowComparison(JsonSerializerSettings? json)
             return Judge(isNull && found.ValueKind == JsonValueKind.Null);
         if (IsScalarEqual(value!, found.ToString()) is { } isEqual)
             return Judge(isEqual);
+        if (value is JToken token)
+            return Judge(JToken.DeepEquals(token, JToken.Parse(found.GetRawText())));
         if (value is IDictionary entries)
         {
             var keys = entries.Keys.Cast<object>().ToList();
-            return found.GetPropertyCount() != keys.Count ? Judge(false) : keys
+            return found.ValueKind != JsonValueKind.Object || found.GetPropertyCount() != keys.Count ? Judge(false) : keys
                 .Select(key => found.TryGetProperty($"{key}", out var item) ? Find(entries[key], item) : $"[{key}] is missing")
                 .FirstOrDefault(fault => fault is not null);
         }
@@ -126,6 +139,8 @@ internal sealed partial class RowComparison(JsonSerializerSettings? json)
             return null;
         if (value is not IEnumerable sequence)
             return FindInMembers(value, found);
+        if (found.ValueKind != JsonValueKind.Array)
+            return Judge(false);
         var expected = sequence.Cast<object>().ToList();
         var items = found.EnumerateArray().SelectMany(item => value is Array { Rank: 2 } ? [.. item.EnumerateArray()] : new[] { item }).ToList();
         return items.Count != expected.Count ? Judge(false) : expected.Zip(items, Find).FirstOrDefault(fault => fault is not null);

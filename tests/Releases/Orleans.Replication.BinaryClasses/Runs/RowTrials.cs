@@ -5,8 +5,8 @@ namespace Orleans.Replication.BinaryClasses.Runs;
 /// <summary>Checks that each member has the same value in <c>orleans-replication sql</c> as in a grain that reads the record.</summary>
 internal static class RowTrials
 {
-    /// <summary>The objects in each value. Larger values nearly always have a cycle, and then no row.</summary>
-    private static readonly int[] Sizes = [1, 3, 6, 12];
+    /// <summary>The objects in each value. Only the first may have cycles, because most such values have no row.</summary>
+    private static readonly int[] Sizes = [3, 5, 12, 30];
 
     /// <summary>Adds its failures to the trials.</summary>
     public static async Task RunAsync(Trial[] trials, Build build)
@@ -18,7 +18,11 @@ internal static class RowTrials
             var store = build.StoreOf(trial.Pair);
             foreach (var objects in Sizes)
             {
-                var value = new ValueMaker(random, build.CommonTypes, build.ClassOf(trial.Pair), objects, random.Next(3) == 0).Make(store.Type);
+                var maker = new ValueMaker(random, build.CommonTypes, build.ClassOf(trial.Pair), objects, hasExtremes: random.Next(3) == 0)
+                {
+                    MayHaveCycles = objects == Sizes[0],
+                };
+                var value = maker.Make(store.Type);
                 var way = random.Next(2) == 0 ? Way.GrainStorage : Way.ReplicatedState;
                 var read = await store.ReadAsync(await store.WriteAsync(value, way), way);
                 if (await check.FindFaultAsync(read!, store.Type, build.Manifest, json: null) is { } fault)

@@ -17,6 +17,8 @@ internal sealed class ValueMaker(Random random, Type[] common, Type edited, int 
     private readonly Dictionary<Type, List<object>> _made = [];
     private int _left = objects;
 
+    public bool MayHaveCycles { get; init; } = true;
+
     public object Make(Type type) => Create(type, depth: 0);
 
     private object? MakeMember(Type type, int depth)
@@ -60,11 +62,13 @@ internal sealed class ValueMaker(Random random, Type[] common, Type edited, int 
         if (type.IsAssignableTo(typeof(IEnumerable)))
             return Note(type, CreateCollection(type, depth));
 
-        // It is noted before its members are made, so that they can refer to it.
-        var value = Note(type, RuntimeHelpers.GetUninitializedObject(type));
+        // If it is noted before its members are made, they can refer to it.
+        var value = RuntimeHelpers.GetUninitializedObject(type);
+        if (MayHaveCycles)
+            Note(type, value);
         foreach (var property in type.GetProperties())
             property.SetValue(value, MakeMember(property.PropertyType, depth + 1));
-        return value;
+        return MayHaveCycles ? value : Note(type, value);
     }
 
     private object Note(Type type, object value)
