@@ -31,6 +31,8 @@ internal sealed class ChangesCommand : DataCommand
         Options.Add(_follow);
     }
 
+    protected override bool OnlyPrints => true;
+
     protected override async Task<int> AskAsync(AdminClient client, ParseResult arguments, Report report, CancellationToken cancellationToken)
     {
         var follows = arguments.GetValue(_follow);
@@ -60,8 +62,8 @@ internal sealed class ChangesCommand : DataCommand
         AdminClient client, ChangesRequest request, Stream output, CancellationToken cancellationToken)
     {
         using var rows = new MemoryStream();
-        var data = new DataRequest { Changes = request, PatienceMilliseconds = (uint)client.Timeout.TotalMilliseconds };
-        var page = (await client.AskAsync(new AdminRequest { Data = data }, group: "", rows, cancellationToken).ConfigureAwait(false)).Data.Changes;
+        var reply = await client.AskRowsAsync("changes", new() { Changes = request }, rows, cancellationToken).ConfigureAwait(false);
+        var page = reply.Changes;
         if (request.Waits && rows.Length == 0 && !page.StartsOver)
             return page;
         if (page.StartsOver)

@@ -61,6 +61,26 @@ internal static class DataFiles
         return response.Data;
     }
 
+    /// <summary>Sends a request for plain rows, which only reads.</summary>
+    /// <exception cref="AdminException">The silo refused or failed, or is too old for <paramref name="command"/>.</exception>
+    public static async Task<DataReply> AskRowsAsync(
+        this AdminClient client, string command, DataRequest request, Stream? rows, CancellationToken cancellationToken)
+    {
+        try
+        {
+            return await client.AskDataAsync(request, rows, cancellationToken).ConfigureAwait(false);
+        }
+        catch (AdminException error)
+        {
+            // An older silo takes a request that it does not know for a change, and so asks a reader for the highest role.
+            if (error.Message.StartsWith("This silo's version does not know", StringComparison.Ordinal)
+                || error.Message.Contains("this command needs Administrator", StringComparison.Ordinal))
+                throw new AdminException(ExitCodes.NotDone, $"The version of silo {client.Silo} has no '{command}'. Update the silo.", error);
+            var message = error.Message.Replace(" The request may still have an effect.", "", StringComparison.Ordinal);
+            throw new AdminException(error.ExitCode, message, error);
+        }
+    }
+
     /// <inheritdoc cref="UserText.Printable"/>
     public static string Printable(string text) => UserText.Printable(text);
 

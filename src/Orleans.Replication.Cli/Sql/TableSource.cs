@@ -39,7 +39,7 @@ internal sealed class TableSource(AdminClient first, string prefix, Action<strin
         using var file = DataFiles.CreatePrivate(path);
         using var rows = new CountedLines(file, progressed);
         var request = new RowsRequest { GrainType = table.GrainType, StateName = table.StateName, KeyPrefix = prefix };
-        var reply = await AskAsync(client, new() { Rows = request }, rows, cancellationToken).ConfigureAwait(false);
+        var reply = await client.AskRowsAsync("sql", new() { Rows = request }, rows, cancellationToken).ConfigureAwait(false);
         if (reply.UncertainRows == 0)
             return new(path, reply.Rows);
 
@@ -56,29 +56,10 @@ internal sealed class TableSource(AdminClient first, string prefix, Action<strin
             await client.DisposeAsync().ConfigureAwait(false);
     }
 
-    /// <summary>Sends a request that only reads.</summary>
-    /// <exception cref="AdminException">The silo refused or failed, or is too old for the request.</exception>
-    public static async Task<DataReply> AskAsync(AdminClient client, DataRequest request, Stream? rows, CancellationToken cancellationToken)
-    {
-        try
-        {
-            return await client.AskDataAsync(request, rows, cancellationToken).ConfigureAwait(false);
-        }
-        catch (AdminException error)
-        {
-            // An older silo takes a request that it does not know for a change, and so asks a reader for the highest role.
-            if (error.Message.StartsWith("This silo's version does not know", StringComparison.Ordinal)
-                || error.Message.Contains("this command needs Administrator", StringComparison.Ordinal))
-                throw new AdminException(ExitCodes.NotDone, $"The version of silo {client.Silo} has no 'sql'. Update the silo.", error);
-            var message = error.Message.Replace(" The request may still have an effect.", "", StringComparison.Ordinal);
-            throw new AdminException(error.ExitCode, message, error);
-        }
-    }
-
     private async Task<IReadOnlyList<StateTable>> ListAsync(AdminClient client, CancellationToken cancellationToken)
     {
         var request = new DataRequest { Tables = new() { WithColumns = _withColumns } };
-        return (await AskAsync(client, request, rows: null, cancellationToken).ConfigureAwait(false)).Tables;
+        return (await client.AskRowsAsync("sql", request, rows: null, cancellationToken).ConfigureAwait(false)).Tables;
     }
 
     private async Task<(AdminClient Client, StateTable Table)> FindAsync(StateTable table, CancellationToken cancellationToken)

@@ -99,7 +99,7 @@ public sealed class RefusalTests(SqlSilos silos) : IClassFixture<SqlSilos>
         var settings = new DialSettings(SiloSeeds.Parse([silos.At]), null, TokenText.Read(SqlSilos.TokenOf(role)), TimeSpan.FromSeconds(30));
         await using var client = await AdminClient.ConnectAsync(new(), settings, ReplicationGroups.Default, CancellationToken.None);
 
-        var error = await Assert.ThrowsAsync<AdminException>(() => TableSource.AskAsync(client, new(), rows: null, CancellationToken.None));
+        var error = await Assert.ThrowsAsync<AdminException>(() => client.AskRowsAsync("sql", new(), rows: null, CancellationToken.None));
 
         Assert.EndsWith("has no 'sql'. Update the silo.", error.Message, StringComparison.Ordinal);
     }
