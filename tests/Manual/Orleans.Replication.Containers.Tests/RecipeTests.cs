@@ -175,7 +175,8 @@ public sealed partial class RecipeTests
         var secrets = Container.Env.ToDictionary(variable => variable.Name, variable => variable.ValueFrom?.SecretKeyRef?.Key);
         var compose = Compose().GetProperty("services").GetProperty("silo1").GetProperty("environment");
 
-        Assert.Contains("RUN dotnet publish /source/src/Orleans.Replication.Cli -o /tool --use-current-runtime\n", Dockerfile, StringComparison.Ordinal);
+        Assert.Contains(
+            "RUN dotnet publish /source/src/Orleans.Replication.Cli -o /tool --use-current-runtime\n", Dockerfile, StringComparison.Ordinal);
         Assert.Contains(
             $"ENV ORLEANS_REPLICATION_AT=localhost:{Container.Ports.Single(port => port.Name == "raft").ContainerPort}\n",
             Dockerfile,

@@ -20,6 +20,9 @@ public sealed class StateContractTests
     public void The_states_of_Permissions_stay_readable() => Verify("Permissions", WithoutProviders);
 
     [Fact]
+    public void The_states_of_Reporting_stay_readable() => Verify("Reporting", silo => silo.UseRaft(), isReleased: false);
+
+    [Fact]
     public void The_states_of_Signups_stay_readable() => Verify("Signups", Signups.AccountGrain.Configure, isReleased: false);
 
     [Fact]

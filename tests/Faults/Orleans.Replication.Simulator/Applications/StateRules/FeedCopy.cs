@@ -56,9 +56,9 @@ internal abstract class FeedCopy(StateFeed feed)
                 continue;
             var stored = before.Select(row => $"{row.Key}={row.Json}").ToList();
             var copied = Rows.Select(row => $"{row.Key}={row.Value}").ToList();
-            return stored.SequenceEqual(copied)
-                ? null
-                : $"The copy lacks [{string.Join(", ", stored.Except(copied).Take(5))}], and has [{string.Join(", ", copied.Except(stored).Take(5))}].";
+            var missing = string.Join(", ", stored.Except(copied).Take(5));
+            var extra = string.Join(", ", copied.Except(stored).Take(5));
+            return stored.SequenceEqual(copied) ? null : $"The copy lacks [{missing}], and has [{extra}].";
         }
     }
 

@@ -256,7 +256,7 @@ internal static class Feeds
             options.GrainStorageSerializer = ActivatorUtilities.CreateInstance<Orleans.Storage.JsonGrainStorageSerializer>(services));
     };
 
-    private static Task ClearAsync(RuledCluster it, string key) => it.Silos[0].CallAsync(async services =>
+    private static Task<bool> ClearAsync(RuledCluster it, string key) => it.Silos[0].CallAsync(async services =>
     {
         await RuledCluster.GrainIn(services, key).Clear();
         return true;
