@@ -41,7 +41,7 @@ public sealed class RowCheck : IDisposable
         {
             row = await QueryAsync(rows, state);
         }
-        catch (RpcException error) when (error.Message.Contains("cycle", StringComparison.Ordinal) && RowComparison.HasCycle(state, []))
+        catch (RpcException error) when (NamesCycle(error.Message) && RowComparison.HasCycle(state, []))
         {
             _cycles++;
             return null;
@@ -68,6 +68,10 @@ public sealed class RowCheck : IDisposable
         _engine.Dispose();
         _folder.Dispose();
     }
+
+    /// <summary>Inside a converter, Newtonsoft.Json finds the cycle.</summary>
+    private static bool NamesCycle(string message) =>
+        message.Contains("has a cycle", StringComparison.Ordinal) || message.Contains("Self referencing loop", StringComparison.Ordinal);
 
     private async Task<JsonElement> QueryAsync(StateRows rows, object state)
     {

@@ -75,7 +75,8 @@ internal sealed partial class RowComparison(JsonSerializerSettings? json)
         List<(string, object?)> members = [];
         for (var level = owner.GetType(); level is not null; level = level.BaseType)
         {
-            var parameters = level.GetMethod("Deconstruct", Own)?.GetParameters().Select(one => one.Name).ToList() ?? [];
+            var parameters = level.GetMethods(Own).Where(method => method.Name == "Deconstruct")
+                .SelectMany(method => method.GetParameters()).Select(one => one.Name).ToList();
             members.AddRange(level.GetFields(Own).Where(HasId).Select(field => (field.Name, field.GetValue(owner))));
             members.AddRange(level.GetProperties(Own).Where(one => HasId(one) || parameters.Contains(one.Name))
                 .Select(property => (property.Name, property.GetValue(owner))));

@@ -36,12 +36,12 @@ public sealed partial class InternalsAccessTests
         "IdMembers.cs: StoredMembers.Own", "IdMembers.cs: GetProperty", "StackOrder.cs: StoredMembers.Own",
         "StoredFormat.cs: nonPublic", "StoredFormat.cs: GetField", "StoredFormat.cs: StoredMembers.Own",
         "SkippedInitializers.cs: StoredMembers.Own", "RecordFormat.cs: StoredMembers.Own", "BinaryRecords.cs: GetMember",
-        "JsonRecords.cs: GetMember", "JsonRecords.cs: StoredMembers.Own",
+        "JsonRecords.cs: GetMember", "JsonRecords.cs: StoredMembers.Own", "PlainMembers.cs: StoredMembers.Own",
         // Whether a grain overrides a protected method.
         "DeclaredContracts.cs: NonPublic",
         // Our own generic methods.
         "ReplicatedStateAttributeMapper.cs: GetMethod", "ReplicatedStateAttributeMapper.cs: "
-        + "NonPublic", "StateStream.cs: NonPublic",
+        + "NonPublic", "StateStream.cs: NonPublic", "PlainShapes.cs: GetMethod",
         // Forwards any call, and does not look at its interface.
         "StreamSilo.cs: GetInterfaceType",
         // Public parts of optional packages: database drivers, Orleans' test host, Nethermind.Libp2p.
