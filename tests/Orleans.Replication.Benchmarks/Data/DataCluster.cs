@@ -24,9 +24,10 @@ internal sealed class DataCluster(string folder, params string[] settings) : IAs
     /// <summary>The limit for the heap of the tool; null for none.</summary>
     public long? ToolHeapBytes { get; init; }
 
-    /// <summary>The tool of the same checkout. Its copy beside the program lacks the libraries that ASP.NET Core has.</summary>
-    private string Tool => Path.GetFullPath(
-        "../../../../../src/Orleans.Replication.Cli/bin/Release/net11.0/orleans-replication.dll", Path.GetDirectoryName(Program)!);
+    /// <summary>Returns the tool of a checkout. Its copy beside the benchmarks lacks the libraries that ASP.NET Core has.</summary>
+    /// <param name="benchmarks">The folder with the build of the benchmarks.</param>
+    public static string FindTool(string benchmarks) =>
+        Path.GetFullPath("../../../../../src/Orleans.Replication.Cli/bin/Release/net11.0/orleans-replication.dll", benchmarks);
 
     /// <param name="more">Further settings, until the next start.</param>
     public async Task StartAsync(CancellationToken cancellationToken, params string[] more)
@@ -53,7 +54,7 @@ internal sealed class DataCluster(string folder, params string[] settings) : IAs
     /// <exception cref="InvalidOperationException">The tool has failed.</exception>
     public async Task RunToolAsync(string[] arguments, Action<string>? output, CancellationToken cancellationToken)
     {
-        var start = new ProcessStartInfo("dotnet", [Tool, .. arguments])
+        var start = new ProcessStartInfo("dotnet", [FindTool(Path.GetDirectoryName(Program)!), .. arguments])
         {
             RedirectStandardOutput = true,
             RedirectStandardError = true,

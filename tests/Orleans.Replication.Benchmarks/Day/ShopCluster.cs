@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Diagnostics;
 using System.Text.Json;
 using System.Text.RegularExpressions;
+using Orleans.Replication.Benchmarks.Data;
 using Orleans.Replication.Benchmarks.Shop;
 using Orleans.Replication.Benchmarks.Silos;
 using Orleans.Replication.Nemesis.Processes;
@@ -78,7 +79,7 @@ internal sealed partial class ShopCluster(string program, ShopPlan plan, Cancell
     /// <summary>Runs the tool against a silo until it succeeds.</summary>
     public async Task RunToolAsync(int silo, params string[] arguments)
     {
-        var tool = Path.Combine(AppContext.BaseDirectory, "orleans-replication.dll");
+        var tool = DataCluster.FindTool(AppContext.BaseDirectory);
         var start = new ProcessStartInfo("dotnet", [tool, .. arguments, "--at", $"127.0.0.1:{plan.Ports[silo].Raft}"])
         {
             RedirectStandardOutput = true,
