@@ -36,7 +36,7 @@ public sealed class OperatorTests
             "can_stop can_stop+ catalog data.usage folders incarnations led_shards move move+ overview overview+ rules "
                 + "settings shards status status+ stores streams",
             KindsOf(OperatorRole.Monitor));
-        Assert.Equal("backup backup+ data.decode data.read data.rows data.tables rules.query", KindsOf(OperatorRole.Reader));
+        Assert.Equal("backup backup+ data.changes data.decode data.read data.rows data.tables rules.query", KindsOf(OperatorRole.Reader));
         Assert.All(
             Enum.GetValues<MoveAction>().Except([MoveAction.Show]),
             action => Assert.Equal(OperatorRole.Administrator, AdminAct.Of(new() { Move = new() { Action = action } }, "").Role));
