@@ -77,8 +77,16 @@ internal sealed class PlainMembers
         serializer.DefaultValueHandling = DefaultValueHandling.Include;
         serializer.NullValueHandling = NullValueHandling.Include;
         serializer.Converters.Add(new StringEnumConverter());
+        serializer.Error += (_, error) => error.ErrorContext.Handled |= IsForbiddenNull(error.ErrorContext, contracts);
         return serializer;
     }
+
+    /// <summary>A member with <see cref="Required.DisallowNull"/> may hold null, but must then be left out of the JSON.</summary>
+    private static bool IsForbiddenNull(ErrorContext error, IContractResolver contracts) =>
+        error is { OriginalObject: { } owner, Member: string name, Error: JsonSerializationException { InnerException: null } }
+        && contracts.ResolveContract(owner.GetType()) is JsonObjectContract contract
+        && contract.Properties.GetClosestMatchProperty(name) is { ValueProvider: { } provider }
+        && provider.GetValue(owner) is null;
 
     private static bool IsStored(JsonMember member) => !IsIgnored(member.Declared)
         && (member.HoldsValue || member.HasOwnField || Getters.FindField(member) is not null);

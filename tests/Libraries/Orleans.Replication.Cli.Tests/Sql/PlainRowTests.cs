@@ -4,6 +4,7 @@ using System.Text.Json;
 using Orleans.Replication.Data;
 using Orleans.Replication.Network.Rpc;
 using Orleans.Runtime;
+using Newton = Newtonsoft.Json;
 
 namespace Orleans.Replication.Cli.Tests.Sql;
 
@@ -31,6 +32,16 @@ public sealed class PlainRowTests
         var shared = new Agent("a");
 
         Assert.Equal("""[{"Email":"a"},{"Email":"a"}]""", Write<List<Agent>>([shared, shared]));
+    }
+
+    [Fact]
+    public void A_converter_may_write_an_object_that_forbids_null_in_its_json()
+    {
+        var members = new PlainMembers(isBinary: false, new(), new(new(), []));
+        var rows = new StateRows("state", typeof(List<Wrapped>), new(members), new(null));
+        List<Wrapped> state = [new(new(null, "a")), new(new("b", null))];
+
+        Assert.Equal("""[{"Other":"a"},{"Note":"b","Other":null}]""", Write(writer => rows.WriteState(writer, Grain, state)));
     }
 
     [Fact]
@@ -63,5 +74,20 @@ public sealed class PlainRowTests
         using (var writer = new Utf8JsonWriter(bytes, StateRows.WriterOptions))
             write(writer);
         return Encoding.UTF8.GetString(bytes.WrittenSpan);
+    }
+
+    private sealed record Strict([property: Newton.JsonProperty(Required = Newton.Required.DisallowNull)] string? Note, string? Other);
+
+    [Newton.JsonConverter(typeof(Unwrapper))]
+    private sealed record Wrapped(Strict Inner);
+
+    private sealed class Unwrapper : Newton.JsonConverter<Wrapped>
+    {
+        public override void WriteJson(Newton.JsonWriter writer, Wrapped? value, Newton.JsonSerializer serializer) =>
+            serializer.Serialize(writer, value?.Inner);
+
+        public override Wrapped ReadJson(
+            Newton.JsonReader reader, Type objectType, Wrapped? existingValue, bool hasExistingValue, Newton.JsonSerializer serializer) =>
+            new(serializer.Deserialize<Strict>(reader)!);
     }
 }
