@@ -19,7 +19,7 @@ public sealed class OperatorTests
 
     /// <summary>Lists each kind of request, empty and with each of its fields set.</summary>
     private static IEnumerable<(string Kind, AdminRequest Request)> Requests =>
-        from kind in AdminRequest.Descriptor.Fields.InDeclarationOrder()
+        from kind in AdminRequest.Descriptor.Oneofs.Single().Fields
         let hasKinds = kind.Name is "data" or "rules"
         from inner in kind.MessageType.Fields.InDeclarationOrder().Where(one => !hasKinds || one.ContainingOneof is not null)
             .Prepend(null)
