@@ -37,13 +37,16 @@ internal sealed class ChangesCommand : DataCommand
     {
         var follows = arguments.GetValue(_follow);
         var request = new ChangesRequest { Feed = arguments.GetRequiredValue(_name), Cursor = arguments.GetValue(_after) ?? "" };
-        var output = Tool.Of(arguments).OpenLines();
+        var tool = Tool.Of(arguments);
+        var output = tool.OpenOutput();
         await using var closing = output.ConfigureAwait(false);
         try
         {
             do
             {
-                var page = await PrintPageAsync(client, request, output, cancellationToken).ConfigureAwait(false);
+                var (page, lines) = await ReadPageAsync(client, request, cancellationToken).ConfigureAwait(false);
+                output.Write(Encoding.UTF8.GetBytes(tool.EscapesJson ? AsciiJson.Escape(lines) : lines));
+                await output.FlushAsync(CancellationToken.None).ConfigureAwait(false);
                 request.Cursor = page.Cursor;
                 request.Waits = page.IsAtEnd;
             }
@@ -57,20 +60,17 @@ internal sealed class ChangesCommand : DataCommand
         return ExitCodes.Done;
     }
 
-    /// <summary>Prints a page only when it is complete. So each row is followed by a cursor that includes it.</summary>
-    private static async Task<ChangesReply> PrintPageAsync(
-        AdminClient client, ChangesRequest request, Stream output, CancellationToken cancellationToken)
+    /// <summary>Returns the lines of a whole page. So each printed row is followed by a cursor that includes it.</summary>
+    private static async Task<(ChangesReply Page, string Lines)> ReadPageAsync(
+        AdminClient client, ChangesRequest request, CancellationToken cancellationToken)
     {
         using var rows = new MemoryStream();
         var reply = await client.AskRowsAsync("changes", new() { Changes = request }, rows, cancellationToken).ConfigureAwait(false);
         var page = reply.Changes;
         if (request.Waits && rows.Length == 0 && !page.StartsOver)
-            return page;
-        if (page.StartsOver)
-            output.Write(Encoding.UTF8.GetBytes($"{{\"{StateRows.StartsOverName}\":true}}\n"));
-        rows.WriteTo(output);
-        output.Write(Encoding.UTF8.GetBytes($"{{\"{StateRows.CursorName}\":\"{page.Cursor}\"}}\n"));
-        await output.FlushAsync(CancellationToken.None).ConfigureAwait(false);
-        return page;
+            return (page, "");
+        var first = page.StartsOver ? $"{{\"{StateRows.StartsOverName}\":true}}\n" : "";
+        var last = $"{{\"{StateRows.CursorName}\":\"{page.Cursor}\"}}\n";
+        return (page, first + Encoding.UTF8.GetString(rows.GetBuffer(), 0, (int)rows.Length) + last);
     }
 }

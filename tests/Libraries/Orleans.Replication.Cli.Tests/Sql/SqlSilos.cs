@@ -64,13 +64,13 @@ public class SqlSilos : TestSilos
         Assert.True(result.Code == 0, result.Error);
     }
 
-    internal async Task<ToolResult> RunAsync(OperatorRole role, string[] arguments)
+    internal async Task<ToolResult> RunAsync(OperatorRole role, string[] arguments, bool escapesJson = false)
     {
         using var folder = new TestFolder();
         await File.WriteAllTextAsync(folder.Sub("token"), TokenOf(role));
         using var output = new MemoryStream();
         using var error = new StringWriter();
-        var tool = new Tool { Output = error, Error = error, OpenOutput = () => output, ProcessTerminationTimeout = null };
+        var tool = new Tool { Output = error, Error = error, OpenOutput = () => output, EscapesJson = escapesJson, ProcessTerminationTimeout = null };
         var code = await tool.RunAsync([.. arguments, "--at", At, "--token-file", folder.Sub("token")]);
         return new(code, Encoding.UTF8.GetString(output.ToArray()).ReplaceLineEndings("\n").TrimEnd('\n'), error.ToString().TrimEnd());
     }

@@ -139,7 +139,9 @@ internal sealed partial class FeedReader(DataRoutes routes, StatePlaces places, 
 
     private async Task<IndexHeader> FindAsync(string name, CancellationToken cancellationToken) =>
         await IndexHeader.FindAsync(routes.ClientOf(ReplicationGroups.Default), FeedTable.TableName, name, cancellationToken)
-            .ConfigureAwait(false) ?? throw NotReady(name, FeedPart.NotCreated(ReplicationGroups.Default));
+            .ConfigureAwait(false) ?? throw new ReplicationUnavailableException(
+            $"Feed '{name}' cannot be read now, because the cluster does not have it. Check the name, and that each silo with a replica "
+            + "declares it with AddStateFeed. For a declared feed, 'orleans-replication status' shows what it waits for.");
 
     private async Task<Answer> ReadAsync(IndexHeader feed, string? text, CancellationToken cancellationToken)
     {

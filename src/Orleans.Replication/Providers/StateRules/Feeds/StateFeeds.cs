@@ -18,7 +18,7 @@ internal sealed class StateFeeds(FeedReader reader, IServiceProvider services) :
         {
             throw new ReplicationConfigurationException(
                 $"The cluster's feed '{feed.Name}' is for the {source}. This process expects '{feed.StateName}' of '{feed.GrainType}'. "
-                + "Give a changed feed a new name.");
+                + "Correct these names, or give a changed feed a new name.");
         }
 
         var decode = source.Layout.OpenDecoder<TState>(source, services);
@@ -46,7 +46,8 @@ internal sealed class StateFeeds(FeedReader reader, IServiceProvider services) :
         catch (Exception error) when (error is not (OperationCanceledException or OutOfMemoryException or ReplicationUnavailableException))
         {
             throw new InvalidDataException(
-                $"Feed '{feed}' stops at the state of {grain}, until that is repaired or deleted. {error.Message}", error);
+                $"Feed '{feed}' stops at the state of {grain}. Correct the class that reads it, or repair or delete the state. {error.Message}",
+                error);
         }
     }
 }
