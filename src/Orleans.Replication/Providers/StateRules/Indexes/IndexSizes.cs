@@ -73,13 +73,13 @@ internal sealed class IndexSizes(Func<string, CancellationToken, Task<long>> mea
         if (!isDue || !measurement.Counting.IsCompleted)
             return null;
         measurement.Stage = stage;
-        measurement.Counting = Task.Run(() => CountAsync(index.Name, stage, measurement));
+        var began = time.GetTimestamp();
+        measurement.Counting = Task.Run(() => CountAsync(index.Name, stage, measurement, began));
         return measurement.Counting;
     }
 
-    private async Task CountAsync(string index, Stage stage, Measurement measurement)
+    private async Task CountAsync(string index, Stage stage, Measurement measurement, long began)
     {
-        var began = time.GetTimestamp();
         Result? result = null;
         try
         {
