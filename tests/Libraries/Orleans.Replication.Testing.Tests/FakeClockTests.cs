@@ -34,13 +34,16 @@ public sealed class FakeClockTests
         await UseAsync(cluster.Silos[0].ServiceProvider, clock).WaitAsync(Patience);
 
         Assert.Equal(["ExpiryKeeper"], clock.Users.Keys);
+
+        // A feed only reads that clock, for the age of its deletions.
         Assert.Equal(
-            ["ExpiryKeeper"],
+            ["ExpiryKeeper", "FeedKeeper"],
             from service in registered!
             let type = service.IsKeyedService ? service.KeyedImplementationType : service.ImplementationType
             where type?.Assembly == typeof(SiloTime).Assembly
             from parameter in type.GetConstructors().SelectMany(constructor => constructor.GetParameters())
             where parameter.ParameterType == typeof(TimeProvider) && !parameter.IsDefined(typeof(SiloClockAttribute), false)
+            orderby type.Name
             select type.Name);
     }
 
