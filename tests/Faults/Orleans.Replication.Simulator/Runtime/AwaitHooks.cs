@@ -35,11 +35,13 @@ internal static class AwaitHooks
         var continuation = Type.GetType("System.Threading.Tasks.AwaitTaskContinuation, System.Private.CoreLib");
         var ofTasks = AccessTools.Method(continuation, "RunOrScheduleAction", [Type.GetType(Box)!, typeof(bool)]);
         var ofSources = AccessTools.Field(typeof(ThreadPool), "s_invokeAsyncStateMachineBox")?.GetValue(null) as Delegate;
-        if (ofTasks is null || ofSources is null)
+        var blocking = AccessTools.Method(typeof(Task), "SpinThenBlockingWait");
+        if (ofTasks is null || ofSources is null || blocking is null)
             throw new NotSupportedException($"The awaits of .NET {Environment.Version} cannot be delayed. Update AwaitHooks.");
         var harmony = new Harmony("awaits");
         harmony.Patch(ofTasks, new HarmonyMethod(ContinuesNow));
         harmony.Patch(ofSources.Method, new HarmonyMethod(ContinuesNow));
+        harmony.Patch(blocking, new HarmonyMethod(Blocks));
     }
 
     /// <summary>Returns where a suspended method or a work item continues; null if that is in other code.</summary>
@@ -52,6 +54,9 @@ internal static class AwaitHooks
     public static extern void Resume([UnsafeAccessorType(Box)] object suspended);
 
     private static bool ContinuesNow(object __0) => Postpones?.Invoke(__0) != true;
+
+    /// <summary>A blocking wait with a time limit fails at once. No other step can run meanwhile, and the clocks stand still.</summary>
+    private static bool Blocks(int __0) => __0 == Timeout.Infinite;
 
     private static Source? Describe(Type type)
     {
