@@ -16,6 +16,7 @@ internal enum JobKind
 {
     IndexKeeper,
     IndexAudit,
+    FeedKeeper,
     ExpiryKeeper,
     MemberRules,
     TriggerNoteKeeper,
@@ -70,6 +71,10 @@ internal static class StuckJobs
                 refusal.Table = "indexes";
                 await world.Deployment.RestartAsync(WithIndexOf("new"));
                 return "The comparison of index";
+            case JobKind.FeedKeeper:
+                refusal.Table = "feeds";
+                await world.Deployment.RestartAsync(WithFeed());
+                return "Feed 'seen'";
             case JobKind.MemberRules:
                 await silo.CallAsync(
                     services => GroupOf(services).ProposeAsync(MemberRulesTable.Write("gone", []), default).AsTask());
@@ -116,6 +121,12 @@ internal static class StuckJobs
         {
             More = builder => builder.AddStateIndex(new StateIndex<Visit, string>(
                     VisitorGrain.ReplicatedTags.Name, VisitorGrain.Type, VisitorGrain.Replicated, _ => key))
+                .Services.AddReplicatedTable(ReplicationGroups.Default, (_, _) => refusal),
+        };
+
+        Settings WithFeed() => world.Settings with
+        {
+            More = builder => builder.AddStateFeed(new StateFeed<Visit>("seen", VisitorGrain.Type, VisitorGrain.Stored))
                 .Services.AddReplicatedTable(ReplicationGroups.Default, (_, _) => refusal),
         };
 
