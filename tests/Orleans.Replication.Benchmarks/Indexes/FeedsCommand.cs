@@ -14,7 +14,10 @@ internal sealed class FeedsCommand : Command
     private static readonly TimeSpan RoundTime = TimeSpan.FromSeconds(1);
 
     private readonly WorkOption _work = new();
-    private readonly Option<int> _states = new("--states") { Description = "The number of states.", DefaultValueFactory = _ => 100_000 };
+
+    /// <summary>The filled states share one version. So they arrive in one page, which must fit into the heap of a silo.</summary>
+    private readonly Option<int> _states = new("--states") { Description = "The number of states.", DefaultValueFactory = _ => 20_000 };
+
     private readonly Option<int> _rounds = new("--rounds") { Description = "Rounds of each comparison.", DefaultValueFactory = _ => 11 };
     private readonly List<Row> _rows = [];
 
