@@ -96,7 +96,7 @@ public sealed class ReadmeUpgradeTests(ITestOutputHelper output) : IAsyncDisposa
 
     private string PathOf(params string[] parts) => Path.Combine([_folder.FullName, .. parts]);
 
-    /// <summary>Builds the program against the release, and makes a copy with the libraries of this build.</summary>
+    /// <summary>Builds the program against the release, and makes a copy with the libraries of this build and their dependencies.</summary>
     private async Task<(string Earlier, string Current)> BuildAsync()
     {
         var release = await EarlierBuild.GetAsync(EarlierBuild.Last, Cancelled);
@@ -108,8 +108,13 @@ public sealed class ReadmeUpgradeTests(ITestOutputHelper output) : IAsyncDisposa
             $"-p:ReleaseVersion={release.Version}", $"-p:OrleansVersion={orleans}");
         Assert.True(File.Exists(PathOf("earlier", "Readme.dll")), log);
         Copy(PathOf("earlier"), PathOf("current"));
-        foreach (var library in Directory.GetFiles(PathOf("current"), "Orleans.Replication*.dll"))
-            File.Copy(Path.Combine(AppContext.BaseDirectory, Path.GetFileName(library)), library, overwrite: true);
+        foreach (var library in Directory.GetFiles(PathOf("current"), "*.dll"))
+        {
+            var newer = Path.Combine(AppContext.BaseDirectory, Path.GetFileName(library));
+            if (File.Exists(newer))
+                File.Copy(newer, library, overwrite: true);
+        }
+
         return (PathOf("earlier", "Readme.dll"), PathOf("current", "Readme.dll"));
     }
 
