@@ -46,7 +46,7 @@ internal sealed class CommandPrefetch(IEnumerable<IReplicatedTable> tables, Stat
         {
             var reading = cold.ReadAsync();
             await reading.WaitAsync(NextLimit()).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            if (!reading.IsCompleted || pass == MaxPasses || Collect(command, cold, withOwnKey: false) == 0)
+            if (!reading.IsCompleted || pass == MaxPasses || !cold.WasLookedInto || Collect(command, cold, withOwnKey: false) == 0)
                 return;
         }
     }
@@ -103,6 +103,7 @@ internal sealed class CommandPrefetch(IEnumerable<IReplicatedTable> tables, Stat
         public bool TryGet(ReadOnlySpan<byte> key, out StateRecord record)
         {
             var full = StateKeys.Record(name.Span, key);
+            cold.WasLookedInto = true;
             var found = cold.Check(full) ? store.Get(full) : null;
             record = found is null ? default : new(found);
             return found is not null;

@@ -87,12 +87,19 @@ internal sealed class Prefetcher(StateStore store)
 /// <summary>Collects the keys that are not in memory, up to <see cref="Prefetcher.MaxRecords"/>. Not thread-safe.</summary>
 internal sealed class ColdKeys(StateStore store)
 {
+    /// <summary>After this many cold keys, the next ones count as cold too. A check costs as much as a read from the cache.</summary>
+    private const int MaxColdInRow = 32;
+
     /// <summary>Each key is read once, also if the cache does not keep its record.</summary>
     private HashSet<byte[]>? _all;
     private List<byte[]>? _unread;
+    private int _coldInRow;
 
     /// <summary>The number of keys that were collected since the last <see cref="ReadAsync"/>.</summary>
     public int Unread => _unread?.Count ?? 0;
+
+    /// <summary>True if a table has asked for the value of a record. Only then can it name other keys in a further pass.</summary>
+    public bool WasLookedInto { get; set; }
 
     public bool IsFull => _all?.Count >= store.Prefetcher.MaxRecords;
 
@@ -102,8 +109,13 @@ internal sealed class ColdKeys(StateStore store)
     {
         if (IsFull)
             return false;
-        if (store.IsInMemory(key))
+        if (_coldInRow < MaxColdInRow && store.IsInMemory(key))
+        {
+            _coldInRow = 0;
             return true;
+        }
+
+        _coldInRow++;
         if ((_all ??= new(ByteKeyComparer.Instance)).Add(key))
             (_unread ??= []).Add(key);
         return false;
@@ -113,6 +125,7 @@ internal sealed class ColdKeys(StateStore store)
     public Task ReadAsync()
     {
         (var keys, _unread) = (_unread, null);
+        _coldInRow = 0;
         return keys is null ? Task.CompletedTask : store.Prefetcher.ReadAsync(keys);
     }
 }

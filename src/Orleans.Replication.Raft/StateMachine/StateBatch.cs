@@ -83,6 +83,9 @@ internal sealed class PendingChanges
 
     private readonly ConcurrentDictionary<byte[], StoredValue?> _values = new(ByteKeyComparer.Instance);
     private readonly ConcurrentDictionary<byte[], StoredValue?>.AlternateLookup<ReadOnlySpan<byte>> _bySpan;
+
+    /// <summary>The keys of <see cref="_values"/>. Its own enumeration passes all buckets, however few are in use.</summary>
+    private readonly List<byte[]> _keys = [];
     private readonly PendingResults _results = new();
     private readonly HeapBudget.Share _share = HeapBudget.Buffers.Join();
     private int _entries;
@@ -120,9 +123,15 @@ internal sealed class PendingChanges
             }
 
             if (_values.TryGetValue(key, out var before))
+            {
                 _bytes -= OwnBytes(before);
+            }
             else
+            {
                 _bytes += key.Length + OverheadBytes;
+                _keys.Add(key);
+            }
+
             _bytes += OwnBytes(value);
             _values[key] = value;
         }
@@ -135,8 +144,10 @@ internal sealed class PendingChanges
     /// <summary>Copies all changes into a batch of the database. The changes can still be read here until <see cref="Clear"/>.</summary>
     public void CopyTo(WriteBatch batch)
     {
-        foreach (var (key, value) in _values)
-            batch.Set(key, value);
+        // RocksDB inserts a key much faster if it is near the previous one.
+        _keys.Sort(static (one, other) => one.AsSpan().SequenceCompareTo(other));
+        foreach (var key in _keys)
+            batch.Set(key, _values[key]);
         _results.CopyTo(batch);
     }
 
@@ -144,8 +155,9 @@ internal sealed class PendingChanges
     public void Clear()
     {
         // Remove the keys one by one: the dictionary's own Clear method would also release its memory, which is needed again.
-        foreach (var (key, _) in _values)
+        foreach (var key in _keys)
             _values.TryRemove(key, out _);
+        _keys.Clear();
         _results.Clear();
         (_entries, _bytes) = (0, 0);
         _share.Set(0);

@@ -169,7 +169,7 @@ internal sealed class DirectoryStateTable()
     private static void DeleteUnread(ReadOnlySpan<byte> key, IStateTransaction state)
     {
         if (state is TableTransaction stored)
-            stored.SetUnread(key, exists: false);
+            stored.DeleteUnread(key);
         else
             state.Delete(key);
     }

@@ -37,6 +37,8 @@ internal static class StateRuleBreaks
             Of(nameof(Indexes.A_silo_with_an_outdated_catalog_finds_moved_states))),
         new("index: steps expect no version", typeof(DerivedTable), nameof(DerivedTable.ToCommand), nameof(WithAnyVersion),
             Of(nameof(Indexes.A_late_step_of_a_build_has_no_effect))),
+        new("index: a step trusts its page", typeof(PagedRecord), nameof(PagedRecord.IsStill), nameof(AlwaysStill),
+            Of(nameof(SharedPasses.A_step_does_not_store_the_keys_of_a_state_that_has_changed_since_its_page), nameof(SharedPasses))),
         new("index: skipped states are not recorded", typeof(Selection), nameof(Selection.Problem), nameof(NoProblem),
             Of(nameof(Indexes.A_failing_selector_refuses_a_write_and_a_skipped_state_fails_queries))),
         new("index: a large load is refused", typeof(OpenedTables), $"set_{nameof(OpenedTables.IsTooLarge)}", nameof(Nothing),
@@ -120,6 +122,8 @@ internal static class StateRuleBreaks
         IndexHeader header, IndexTable.StepKind kind, ReadOnlySpan<byte> data, ref Command __result) =>
         kind != IndexTable.StepKind.Fill || header.Phase != IndexPhase.Ready
         || Return(new(IndexTable.TableName, header.Keys.Header, new byte[] { 1, (byte)kind, (byte)data.Length }), out __result);
+
+    private static bool AlwaysStill(out bool __result) => Return(true, out __result);
 
     private static bool NoProblem(out string? __result) => Return(null, out __result);
 

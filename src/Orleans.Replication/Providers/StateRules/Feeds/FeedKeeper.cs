@@ -114,7 +114,10 @@ internal sealed partial class FeedKeeper(
             return;
         }
 
-        await steps.FillAsync(run, TableName, header).ConfigureAwait(false);
+        // The header was read first, so each state that the page misses was written after the header was created, and has its entry.
+        var page = steps.ReadPage(run.Group, header.Source, indexes: [], header.Next);
+        var keys = page.Records.Select(record => record.Key);
+        await steps.RunAsync(run, () => ToCommand(TableName, header, StepKind.Fill, page.Next, keys)).ConfigureAwait(false);
         if (IndexHeader.Find(run.Group.GetReader(TableName), header.Name) is { Phase: IndexPhase.Ready, Done: > 0 and var done })
             LogBuilt(header.Name, run.Group.Name, done);
     }

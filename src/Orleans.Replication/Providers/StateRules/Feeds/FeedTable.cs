@@ -101,7 +101,7 @@ internal sealed class FeedTable(DeclaredRules own, TimeProvider time) : DerivedT
             if (!source.IsState(key) || !states.TryGet(key, out var record) || !HasState(source, record))
                 continue;
             var entry = keys.State(record.Version, source.GrainKeyOf(key));
-            ((TableTransaction)table).SetUnread(entry, exists: true);
+            ((TableTransaction)table).PutUnread(entry, []);
             budget -= entry.Length + ChangeBytes;
         }
 
@@ -173,10 +173,10 @@ internal sealed class FeedTable(DeclaredRules own, TimeProvider time) : DerivedT
         var deletedAt = hadState ? 0 : table.VersionOf(keys.DeletionOf(grainKey));
         var hadEntry = before.Version != 0 && deletedAt == 0;
         if (hadEntry)
-            table.SetUnread(keys.State(before.Version, grainKey), exists: false);
+            table.DeleteUnread(keys.State(before.Version, grainKey));
         if (HasState(source, record))
         {
-            table.SetUnread(keys.State(record.Version, grainKey), exists: true);
+            table.PutUnread(keys.State(record.Version, grainKey), []);
             if (deletedAt == 0)
                 return;
             table.Delete(keys.Deletion(deletedAt, grainKey));
@@ -185,7 +185,7 @@ internal sealed class FeedTable(DeclaredRules own, TimeProvider time) : DerivedT
         else if (hadEntry && !command.IsOfMove)
         {
             table.Put(keys.Deletion(command.Index, grainKey), FieldWriter.Record().Time(time.GetUtcNow().UtcDateTime).ToArray());
-            table.SetUnread(keys.DeletionOf(grainKey), exists: true);
+            table.PutUnread(keys.DeletionOf(grainKey), []);
         }
     }
 }

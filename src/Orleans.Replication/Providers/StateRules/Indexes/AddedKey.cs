@@ -41,8 +41,8 @@ internal readonly record struct AddedKey(DeclaredIndex Index, byte[] Key)
             throw NotYet(Index, RepairMark.Reason);
         if (command.Cache.ContainsKey(Index.Id) || !IsReady(Index, entries))
             return;
-        var sample = new IndexComparison(Index, SampledRecords, time).Run(command.Records, entries, Index.State.Source.Prefix);
-        if (sample.Differing.Count > 0)
+        var sample = new StatePageReader(Index.State.Source, [Index], time) { MaxRecords = SampledRecords }.Read(command.Records, from: default);
+        if (IndexComparison.Of(Index, sample, from: default, entries).Differing.Count > 0)
             throw NotYet(Index, RepairMark.Reason);
         command.Cache[Index.Id] = Index;
     }

@@ -61,7 +61,8 @@ internal abstract class DerivedTable(string name) : ProviderTable<DerivedTable.S
 
     public override void NameRecords(ReadOnlySpan<byte> key, ReadOnlyMemory<byte> payload, INeededRecords needed)
     {
-        if (Read(key, payload).Records is not [_, ..] records || !needed.TryGet(key, out var stored))
+        // The leader has just read the states of a build's step.
+        if (Read(key, payload) is not { Kind: not StepKind.Fill, Records: [_, ..] records } || !needed.TryGet(key, out var stored))
             return;
         var header = IndexHeader.Decode(key, stored.Value, stored.Version);
         var states = needed.Of(header.Source.Layout.Table);

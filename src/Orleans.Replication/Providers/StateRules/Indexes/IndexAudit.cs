@@ -7,6 +7,7 @@ using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Jobs;
 using Orleans.Replication.Model;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.StateMachine;
 using Orleans.Runtime;
 using static Orleans.Replication.Providers.StateRules.Indexes.DerivedTable;
 using static Orleans.Replication.Providers.StateRules.Indexes.IndexTable;
@@ -17,9 +18,10 @@ namespace Orleans.Replication.Providers.StateRules.Indexes;
 /// Repairs entries that another build has derived. An unchanged selector can give other keys, for example after a member
 /// was inserted into an enum. The first leadership of a process compares all states with their reverse records. A later
 /// one takes a sample, and goes on to all others after a difference. A unique index is incomplete from that difference on:
-/// see <see cref="RepairMark"/>.
+/// see <see cref="RepairMark"/>. All indexes of a state share one pass, and an index that this leadership has built needs none.
 /// </summary>
-internal sealed partial class IndexAudit(DeclaredRules own, [SiloClock] TimeProvider time, ILoggerFactory loggers) : IJobSource
+internal sealed partial class IndexAudit(DeclaredRules own, IndexBuilds builds, [SiloClock] TimeProvider time, ILoggerFactory loggers)
+    : IJobSource
 {
     private const int SampledStates = 1000;
     private const int StepRecords = 256;
@@ -40,16 +42,13 @@ internal sealed partial class IndexAudit(DeclaredRules own, [SiloClock] TimeProv
 
     public IEnumerable<LeaderJob> FindDue(LedGroup led)
     {
-        foreach (var declared in own.Indexes)
+        var passes = led.Notes<ConcurrentDictionary<string, Pass>>();
+        foreach (var ofState in own.Indexes.GroupBy(declared => declared.State))
         {
-            var passes = led.Notes<ConcurrentDictionary<string, Pass>>();
-            var pass = passes.GetOrAdd(declared.Id, _ => Begin(led.Group, declared));
-
-            // The mark of a former leader can arrive late.
-            if (pass.IsDone && IsMarked(led.Group, declared))
-                pass = passes[declared.Id] = Begin(led.Group, declared);
-            if (!pass.IsDone && FindReady(led.Group, declared) is not null)
-                yield return new($"The comparison of index '{declared.Index.Name}'", run => RunAsync(run, declared, pass));
+            var due = ofState.Where(declared => FindReady(led.Group, declared) is not null)
+                .Select(declared => FindPass(led.Group, declared, passes)).Where(pass => !pass.IsDone).ToList();
+            if (due.Count > 0)
+                yield return new($"The comparison of indexes with the {ofState.Key.Source}", run => RunAsync(run, due));
         }
     }
 
@@ -66,26 +65,35 @@ internal sealed partial class IndexAudit(DeclaredRules own, [SiloClock] TimeProv
     private static async Task<bool> TryProposeAsync(JobRun run, Command step) =>
         (await run.Client.ProposeAsync(step, run.Ended).ConfigureAwait(false)).Status == CommandStatus.Ok;
 
-    /// <remarks>The sample is the first states, because the repairs of another build begin there too.</remarks>
-    private Pass Begin(RaftGroup group, DeclaredIndex declared) => new()
-    {
-        Next = declared.State.Source.Prefix,
-        Left = _agreeing.GetOrCreateValue(group).ContainsKey(declared.Id) ? SampledStates : long.MaxValue,
-    };
+    /// <summary>A mark ends only after a comparison of all states, also if a former leader has set it.</summary>
+    private static bool GoesOn(RaftGroup group, Pass pass) => pass.Next.Length > 0 && (pass.Left > 0 || IsMarked(group, pass.Index));
 
-    private async Task RunAsync(JobRun run, DeclaredIndex declared, Pass pass)
+    private Pass FindPass(RaftGroup group, DeclaredIndex declared, ConcurrentDictionary<string, Pass> passes)
+    {
+        // The mark of a former leader can arrive late.
+        if (passes.TryGetValue(declared.Id, out var known) && !(known.IsDone && IsMarked(group, declared)))
+            return known;
+
+        // The sample is the first states, because the repairs of another build begin there too.
+        var left = builds.IsOwn(group, declared) ? 0
+            : _agreeing.GetOrCreateValue(group).ContainsKey(declared.Id) ? SampledStates
+            : long.MaxValue;
+        return passes[declared.Id] = new(declared) { Left = left };
+    }
+
+    private async Task RunAsync(JobRun run, List<Pass> passes)
     {
         // This leader derives the entries of all later writes itself.
         await run.Group.ReadBarrierAsync(run.Ended).ConfigureAwait(false);
         Interlocked.Increment(ref _passes);
         try
         {
-            // A mark ends only after a comparison of all states, also if a former leader has set it.
-            while (pass.Next is not null && (pass.Left > 0 || IsMarked(run.Group, declared)))
+            while (true)
             {
-                if (FindReady(run.Group, declared) is not { } header
-                    || !await run.PaceAsync(() => StepAsync(run, header, declared, pass), PauseFactor * _passes)
-                        .ConfigureAwait(false))
+                foreach (var ended in passes.Where(pass => !pass.IsDone && !GoesOn(run.Group, pass)))
+                    await EndAsync(run, ended).ConfigureAwait(false);
+                var open = passes.FindAll(pass => !pass.IsDone && GoesOn(run.Group, pass));
+                if (open.Count == 0 || !await run.PaceAsync(() => StepAsync(run, open), PauseFactor * _passes).ConfigureAwait(false))
                     return;
             }
         }
@@ -93,20 +101,64 @@ internal sealed partial class IndexAudit(DeclaredRules own, [SiloClock] TimeProv
         {
             Interlocked.Decrement(ref _passes);
         }
+    }
 
-        if (pass.Next is null && IsMarked(run.Group, declared)
+    private async Task EndAsync(JobRun run, Pass pass)
+    {
+        var declared = pass.Index;
+        if (pass.Next.Length == 0 && IsMarked(run.Group, declared)
             && (FindReady(run.Group, declared) is not { } marked
                 || !await TryProposeAsync(run, RepairMark.Remove(marked)).ConfigureAwait(false)))
             return;
-        _agreeing.GetOrCreateValue(run.Group)[declared.Id] = pass.IsDone = true;
+        _agreeing.GetOrCreateValue(run.Group)[declared.Id] = true;
+        pass.IsDone = true;
         if (pass.Repaired > 0)
             LogRepaired(declared.Index.Name, run.Group.Name, pass.Repaired);
     }
 
+    /// <summary>Compares one page, from where the last of the passes stands.</summary>
     /// <returns>False if the job must try again later.</returns>
-    private async Task<bool> StepAsync(JobRun run, IndexHeader header, DeclaredIndex declared, Pass pass)
+    private async Task<bool> StepAsync(JobRun run, List<Pass> passes)
     {
-        var (differing, compared, next) = Compare(run.Group, declared, pass.Next);
+        var headers = passes.ConvertAll(pass => FindReady(run.Group, pass.Index));
+        if (headers.Contains(null))
+            return false;
+        var comparisons = Compare(run.Group, passes);
+        var hasMoved = false;
+        foreach (var (pass, header, comparison) in passes.Zip(headers, comparisons))
+        {
+            if (comparison is null)
+                continue;
+            if (!await RepairAsync(run, header!, pass, comparison.Differing).ConfigureAwait(false))
+                return false;
+            hasMoved |= !comparison.Next.AsSpan().SequenceEqual(pass.Next);
+            pass.Next = comparison.Next;
+            pass.Left -= comparison.Compared;
+            pass.Repaired += comparison.Differing.Count;
+        }
+
+        return hasMoved;
+    }
+
+    /// <returns>Null for a pass that is further ahead than the page.</returns>
+    private List<IndexComparison?> Compare(RaftGroup group, List<Pass> passes)
+    {
+        var source = passes[0].Index.State.Source;
+        var reader = new StatePageReader(source, [.. passes.Select(pass => pass.Index)], time)
+        {
+            MaxKeyBytes = group.Settings.MaxCommandBytes / 4,
+            MaxRecords = StepRecords,
+        };
+        using var pin = group.Pin();
+        var page = reader.Read(pin.Table(source.Layout.Table), passes.Select(pass => pass.Next).Min(ByteKeyComparer.Instance));
+        var entries = pin.Table(TableName);
+        return passes.ConvertAll(pass => page.Reaches(pass.Next) ? IndexComparison.Of(pass.Index, page, pass.Next, entries) : null);
+    }
+
+    /// <returns>False if the job must try again later.</returns>
+    private async Task<bool> RepairAsync(JobRun run, IndexHeader header, Pass pass, List<byte[]> differing)
+    {
+        var declared = pass.Index;
         if (differing.Count > 0 && pass.Repaired == 0)
         {
             _agreeing.GetOrCreateValue(run.Group).TryRemove(declared.Id, out _);
@@ -125,16 +177,7 @@ internal sealed partial class IndexAudit(DeclaredRules own, [SiloClock] TimeProv
             done += (int)FieldReader.Record(result.Payload).Int64();
         }
 
-        var hasMoved = !next.AsSpan().SequenceEqual(pass.Next);
-        (pass.Next, pass.Left, pass.Repaired) = (next, pass.Left - compared, pass.Repaired + differing.Count);
-        return hasMoved;
-    }
-
-    private (List<byte[]> Differing, int Compared, byte[]? Next) Compare(RaftGroup group, DeclaredIndex declared, ReadOnlyMemory<byte> from)
-    {
-        using var pin = group.Pin();
-        var comparison = new IndexComparison(declared, StepRecords, time) { MaxKeyBytes = group.Settings.MaxCommandBytes / 4 };
-        return comparison.Run(pin.Table(declared.State.Source.Layout.Table), pin.Table(TableName), from);
+        return true;
     }
 
     [LoggerMessage(Level = LogLevel.Warning, Message =
@@ -147,10 +190,12 @@ internal sealed partial class IndexAudit(DeclaredRules own, [SiloClock] TimeProv
     private partial void LogRepaired(string index, string group, long states);
 
     /// <summary>The progress of one index during one leadership.</summary>
-    private sealed class Pass
+    private sealed class Pass(DeclaredIndex index)
     {
-        /// <summary>The key of the next record; null after the last one.</summary>
-        public byte[]? Next { get; set; }
+        public DeclaredIndex Index => index;
+
+        /// <summary>The key of the next record; empty after the last one.</summary>
+        public byte[] Next { get; set; } = index.State.Source.Prefix;
 
         /// <summary>The most states that are still to be compared.</summary>
         public long Left { get; set; }

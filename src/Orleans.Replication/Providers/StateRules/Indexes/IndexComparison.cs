@@ -1,47 +1,36 @@
-using Orleans.Replication.Groups;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.StateMachine;
 
 namespace Orleans.Replication.Providers.StateRules.Indexes;
 
-/// <summary>Compares the keys that this build derives from some states with those in their reverse records.</summary>
-/// <param name="maxRecords">The most records that one run passes.</param>
-internal sealed class IndexComparison(DeclaredIndex declared, int maxRecords, TimeProvider time)
+/// <summary>The result of comparing the keys that this build derives from some states with those in their reverse records.</summary>
+/// <param name="Differing">The keys of the states that differ.</param>
+/// <param name="Next">The key at which to go on; empty after the last state.</param>
+internal sealed record IndexComparison(List<byte[]> Differing, int Compared, byte[] Next)
 {
-    private static readonly TimeSpan MaxTime = TimeSpan.FromMilliseconds(50);
-
-    /// <summary>A run ends when the keys of the differing states have this size.</summary>
-    public int MaxKeyBytes { get; init; } = int.MaxValue;
-
     /// <summary>A state that this build cannot read or select does not differ, so it keeps its entries.</summary>
-    /// <returns>The keys of the states that differ, and the key at which to go on; null after the last state.</returns>
-    public (List<byte[]> Differing, int Compared, byte[]? Next) Run(IStateReader states, IStateReader index, ReadOnlyMemory<byte> from)
+    /// <param name="page">Read from the same state of the group as <paramref name="entries"/>.</param>
+    /// <param name="from">The records before this key are left out.</param>
+    /// <param name="entries">The table of the indexes.</param>
+    public static IndexComparison Of(DeclaredIndex index, StatePage page, ReadOnlyMemory<byte> from, IStateReader entries)
     {
-        var source = declared.State.Source;
-        var keys = new IndexKeys(declared.Index.Name);
-        var began = time.GetTimestamp();
+        var column = Array.IndexOf(page.Indexes, index);
+        var keys = new IndexKeys(index.Index.Name);
+        var stored = page.Records is [] ? [] : keys.ReadReverse(entries, page.Records[0].Key, page.Records[^1].Key);
         List<byte[]> differing = [];
-        var keyBytes = 0;
         var compared = 0;
-        var passed = 0;
-        foreach (var (key, record) in states.ScanRange(from, RecordRange.Prefix(source.Prefix).End))
+        foreach (var record in page.From(from))
         {
-            if (passed++ > 0 && (passed > maxRecords || keyBytes >= MaxKeyBytes || time.GetElapsedTime(began) >= MaxTime))
-                return (differing, compared, key.ToArray());
-            if (!source.IsState(key.Span))
-                continue;
-            var selection = new SelectedRecord(key, record).Select(declared);
+            var selection = record.Selections[column];
             if (selection.IsPending)
-                return (differing, compared, key.ToArray());
+                return new(differing, compared, record.Key);
             compared++;
-            var stored = index.TryGet(keys.Reverse(key.Span), out var reverse) ? Selection.Decode(reverse.Value) : [];
-            if (selection.Problem is not null || selection.Keys.SequenceEqual(stored, ByteKeyComparer.Instance)
-                || index.TryGet(keys.Skipped(key.Span), out _))
-                continue;
-            differing.Add(key.ToArray());
-            keyBytes += key.Length;
+            var former = stored.TryGetValue(record.Key, out var reverse) ? Selection.Decode(reverse) : [];
+            var agrees = selection.Problem is not null || selection.Keys.SequenceEqual(former, ByteKeyComparer.Instance);
+            if (!agrees && !entries.TryGet(keys.Skipped(record.Key), out _))
+                differing.Add(record.Key);
         }
 
-        return (differing, compared, null);
+        return new(differing, compared, page.Next);
     }
 }

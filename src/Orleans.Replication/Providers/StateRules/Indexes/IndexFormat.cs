@@ -147,5 +147,16 @@ internal sealed class IndexKeys(string name)
 
     public byte[] Reverse(ReadOnlySpan<byte> state) => [.. _prefix, 2, .. state];
 
+    /// <summary>Reads the reverse records of the states from one key through another, with one scan.</summary>
+    /// <returns>The records by the keys of their states.</returns>
+    public Dictionary<byte[], ReadOnlyMemory<byte>> ReadReverse(Raft.IStateReader entries, byte[] firstState, byte[] lastState)
+    {
+        Dictionary<byte[], ReadOnlyMemory<byte>> found = new(Raft.StateMachine.ByteKeyComparer.Instance);
+        byte[] end = [.. Reverse(lastState), 0];
+        foreach (var (key, reverse) in entries.ScanRange(Reverse(firstState), end))
+            found[key[PrefixBytes..].ToArray()] = reverse.Value;
+        return found;
+    }
+
     public byte[] Skipped(ReadOnlySpan<byte> state) => [.. _prefix, 3, .. state];
 }

@@ -16,8 +16,8 @@ namespace Orleans.Replication.Providers.StateRules.Indexes;
 /// so the target of a move indexes the states as they arrive.
 /// </summary>
 internal sealed partial class IndexKeeper(
-    DeclaredRules own, SiloRules silos, StatePlaces places, HiddenStates hidden, DerivedSteps steps, [SiloClock] TimeProvider time,
-    ILoggerFactory loggers) : IJobSource
+    DeclaredRules own, SiloRules silos, StatePlaces places, HiddenStates hidden, DerivedSteps steps, IndexBuilds builds,
+    [SiloClock] TimeProvider time, ILoggerFactory loggers) : IJobSource
 {
     private static readonly TimeSpan RetryPause = TimeSpan.FromSeconds(2);
 
@@ -86,9 +86,9 @@ internal sealed partial class IndexKeeper(
                 case { Phase: IndexPhase.Ready } when diversion is { IsCertain: true }:
                     run.Report($"Queries fail. {diversion.Reason}");
                     return;
-                case { Phase: IndexPhase.Building } header:
-                    await steps.FillAsync(run, TableName, header).ConfigureAwait(false);
+                case { Phase: IndexPhase.Building }:
                     run.Report(null);
+                    await builds.RunAsync(run, declared!).ConfigureAwait(false);
                     if (IndexHeader.Find(group, name) is { Phase: IndexPhase.Ready, Done: > 0 and var done })
                         LogBuilt(name, group.Name, done);
                     break;
