@@ -4,6 +4,7 @@ using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.StateMachine;
 using Orleans.Replication.Tables;
 
 namespace Orleans.Replication.Providers.States.Collections;
@@ -31,6 +32,9 @@ internal sealed class StoredLog
 
     /// <summary>The size of the keys that a write deletes, besides those of as many items as it has appended.</summary>
     private const int KeyBytesInWrite = 256;
+
+    /// <summary>For more records, one scan is cheaper than a search for each.</summary>
+    private const int MaxSweptWithoutScan = 32;
 
     private readonly IStateReader _records;
     private readonly byte[] _header;
@@ -147,7 +151,7 @@ internal sealed class StoredLog
         foreach (var value in values)
         {
             using var record = FieldWriter.Record(value.Length + 32).Int64(_now).Int64(_tailBytes).Rest(value.Span);
-            Changes.Put(KeyOf(_tail++), record.WrittenMemory.Span);
+            PutNew(KeyOf(_tail++), record.WrittenMemory.Span);
             _tailBytes += value.Length;
         }
 
@@ -160,8 +164,6 @@ internal sealed class StoredLog
     {
         if (HasGaps || _tail == 0)
             return;
-        if (change == CollectionRequest.Append)
-            needed.Add(KeyOf(_tail));
         if (change is CollectionRequest.Take or CollectionRequest.Trim || (_head > 0 && _rules.Overflow == LogOverflow.DropOldest))
         {
             needed.Add(KeyOf(_head));
@@ -215,9 +217,9 @@ internal sealed class StoredLog
     /// <summary>Deletes trimmed records.</summary>
     public void Sweep(SweepBudget budget)
     {
-        if (HasGaps)
+        if (HasGaps || _head - _swept > MaxSweptWithoutScan)
         {
-            SweepWithGaps(budget);
+            SweepByScan(budget);
             return;
         }
 
@@ -235,7 +237,10 @@ internal sealed class StoredLog
     {
         if (!_isChanged)
             return;
-        Sweep(new(KeyBytesInWrite + ((long)_appended * (_items.Length + sizeof(long)))));
+
+        // The sweeper has to come for a larger backlog anyway.
+        if (HasGaps || _appended > 0 || _head - _swept <= MaxSweptWithoutScan)
+            Sweep(new(KeyBytesInWrite + ((long)_appended * (_items.Length + sizeof(long)))));
         if (_swept == _tail && (_isDeleted || (_tail == 0 && _rules == default)))
         {
             Changes.Delete(_header);
@@ -270,24 +275,32 @@ internal sealed class StoredLog
     private IEnumerable<LogRecord> Scan(long first, long end) => first >= end ? [] : _records.ScanRange(KeyOf(first), KeyOf(end))
         .Select(row => Parse(FieldReader.Body(row.Key[_items.Length..]).Int64(), row.Value));
 
-    private void SweepWithGaps(SweepBudget budget)
+    /// <summary>No item has an offset from the tail on, so the leader need not search for one.</summary>
+    private void PutNew(byte[] key, ReadOnlySpan<byte> record)
+    {
+        if (Changes is TableTransaction stored)
+            stored.PutUnread(key, record);
+        else
+            Changes.Put(key, record);
+    }
+
+    private void SweepByScan(SweepBudget budget)
     {
         if (_swept == _head)
             return;
-        var (keys, end) = (new List<byte[]>(), _head);
-        foreach (var item in Scan(_swept, _head))
+        var end = _head;
+        foreach (var (key, record) in _records.ScanRange(KeyOf(_swept), KeyOf(_head)))
         {
             if (!budget.HasRoom)
             {
-                end = item.Offset;
+                end = FieldReader.Body(key[_items.Length..]).Int64();
                 break;
             }
 
-            keys.Add(KeyOf(item.Offset));
-            budget.Spend(keys[^1].Length, item.Value.Length);
+            budget.Spend(key.Length, record.Pieces.Length);
+            Changes.Delete(key.Span);
         }
 
-        keys.ForEach(key => Changes.Delete(key));
         (_swept, _isChanged) = (end, true);
     }
 
