@@ -14,9 +14,12 @@ namespace Orleans.Replication.Data;
 /// <summary>Answers <c>orleans-replication state</c>, <c>usage</c>, <c>sql</c>, <c>changes</c>, <c>export</c> and <c>import</c>.</summary>
 internal sealed partial class DataRequests(
     StateListing listing, DataRoutes routes, IUniqueKeys keys, [SiloClock] TimeProvider time, ILoggerFactory loggers,
-    IServiceProvider services) : IDataRequests
+    IServiceProvider services) : IDataRequests, IDisposable
 {
     private readonly ILogger _logger = loggers.CreateLogger(LogCategories.Data).WithPrintableText();
+
+    /// <summary>Imports take half of the cores at most. The others are for the application's calls, and for the compiler of .NET.</summary>
+    private readonly SemaphoreSlim _decoding = new(Math.Max(1, Environment.ProcessorCount / 2));
 
     public async Task<DataReply> AnswerAsync(
         RpcCall<AdminResponse> call, DataRequest request, CancellationToken cancellationToken)
@@ -29,6 +32,8 @@ internal sealed partial class DataRequests(
             call.Summary = $"{reply.Verdicts.Count(verdict => verdict == RevertVerdict.Unchanged)} deleted";
         return reply;
     }
+
+    public void Dispose() => _decoding.Dispose();
 
     private static string Count(long entries) => entries == 1 ? "1 entry" : $"{entries} entries";
 
@@ -135,13 +140,26 @@ internal sealed partial class DataRequests(
             await destination.WriteAsync(bytes.GetBuffer().AsMemory(0, (int)bytes.Length), cancellationToken).ConfigureAwait(false);
     }
 
+    private async Task<List<DecodedEntry>> DecodeAsync(LineDecoder decoder, CancellationToken cancellationToken)
+    {
+        await _decoding.WaitAsync(cancellationToken).ConfigureAwait(false);
+        try
+        {
+            return await decoder.DecodeAsync(cancellationToken).ConfigureAwait(false);
+        }
+        finally
+        {
+            _decoding.Release();
+        }
+    }
+
     /// <returns>The reply, and after a check also the changes that the import would make.</returns>
     private async Task<(DataReply Reply, IEnumerable<PlannedChange> Planned)> ImportAsync(
         RpcCall<AdminResponse> call, ImportRequest request, EntryReader reader, EntryWriter writer,
         CancellationToken cancellationToken)
     {
         var decoder = new LineDecoder(reader.Map, request, writer.MaxBytes, services);
-        var entries = await decoder.DecodeAsync(cancellationToken).ConfigureAwait(false);
+        var entries = await DecodeAsync(decoder, cancellationToken).ConfigureAwait(false);
         if (entries is [var first, ..])
             call.Summary = entries.Count == 1 ? $"{first.Id}" : $"{Count(entries.Count)}, from {first.Id} to {entries[^1].Id}";
         var moves = new RunningMoves(reader.Map, services);

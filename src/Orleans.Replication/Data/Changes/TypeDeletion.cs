@@ -40,23 +40,7 @@ internal sealed class TypeDeletion(DataMap map, DataRoutes routes, EntryWriter w
         var found = reader.ReadAsync(filter, grain: null, withValues: false, cancellationToken).Where(head => head.Part is null)
             .Select(head => Deletion.Of(
                 head.Entry, head.Layout, map.Find(head.Entry.Provider)!.GroupOf(head.Entry.Grain), head.Record));
-        await foreach (var batch in found.Chunk(MaxBatch).WithCancellation(cancellationToken).ConfigureAwait(false))
-        {
-            var planned = await changes.PlanAsync(batch, cancellationToken).ConfigureAwait(false);
-            var deleted = !request.Deletes ? planned : await changes.DeleteAsync(
-                ChangeCause.Deletion, planned, stays => writer.DeleteAsync(planned, stays, cancellationToken), cancellationToken)
-                .ConfigureAwait(false);
-            foreach (var one in deleted)
-            {
-                var count = CountOf(one.Entry.Provider, reply);
-                _ = one.IsCleared ? count.Cleared++ : count.Entries++;
-                count.KeepsRecords |= one.LeavesTombstone;
-                AddExample(one.Entry.Grain, reply);
-            }
-
-            reply.Changed += planned.Count - deleted.Count;
-            await progressed(done += planned.Count).ConfigureAwait(false);
-        }
+        await ForEachBatchAsync(found, DeleteAsync, cancellationToken).ConfigureAwait(false);
 
         foreach (var (provider, waiting) in OpenWaiting(reader, filter))
         {
@@ -77,6 +61,43 @@ internal sealed class TypeDeletion(DataMap map, DataRoutes routes, EntryWriter w
             && KeysOf(filter.GrainType!.Value).FindPrefixProblem(request.KeyPrefix) is { } problem
             ? throw new ArgumentException($"No key of '{request.GrainType}' can start with '{request.KeyPrefix}'. {problem}")
             : new() { DeleteAll = reply, MayBeActive = changes.MayBeActive, Advice = advice };
+
+        async Task DeleteAsync(Deletion[] batch)
+        {
+            var planned = await changes.PlanAsync(batch, cancellationToken).ConfigureAwait(false);
+            var deleted = !request.Deletes ? planned : await changes.DeleteAsync(
+                ChangeCause.Deletion, planned, stays => writer.DeleteAsync(planned, stays, cancellationToken), cancellationToken)
+                .ConfigureAwait(false);
+            foreach (var one in deleted)
+            {
+                var count = CountOf(one.Entry.Provider, reply);
+                _ = one.IsCleared ? count.Cleared++ : count.Entries++;
+                count.KeepsRecords |= one.LeavesTombstone;
+                AddExample(one.Entry.Grain, reply);
+            }
+
+            reply.Changed += planned.Count - deleted.Count;
+            await progressed(done += planned.Count).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>
+    /// Finds the next batch while the present one is deleted. Two batches are never deleted at once, because the other writes of
+    /// the group would wait behind twice as many commands.
+    /// </summary>
+    private static async Task ForEachBatchAsync(
+        IAsyncEnumerable<Deletion> found, Func<Deletion[], Task> delete, CancellationToken cancellationToken)
+    {
+        var batches = found.Chunk(MaxBatch).GetAsyncEnumerator(cancellationToken);
+        await using var closing = batches.ConfigureAwait(false);
+        var hasBatch = await batches.MoveNextAsync().ConfigureAwait(false);
+        while (hasBatch)
+        {
+            var deleting = delete(batches.Current);
+            var finding = batches.MoveNextAsync().AsTask();
+            await Task.WhenAll(deleting, finding).ConfigureAwait(false);
+            hasBatch = await finding.ConfigureAwait(false);
+        }
     }
 
     private static StateFilter FilterOf(DeleteAllRequest request) =>

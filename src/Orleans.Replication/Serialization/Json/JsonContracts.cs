@@ -31,6 +31,7 @@ internal sealed class JsonContracts : DefaultContractResolver
     private readonly JsonForms? _forms;
     private readonly Form _former;
     private readonly Form _whole;
+    private readonly KnownTypeNames? _typeNames;
     private Tuple<Delegate, IContractResolver?>? _defaults;
 
     private JsonContracts(JsonSerializerSettings given, JsonInternals internals, JsonAdvice advice, JsonForms? forms)
@@ -39,6 +40,8 @@ internal sealed class JsonContracts : DefaultContractResolver
         _internals = internals;
         _advice = advice;
         _forms = forms;
+        if (given.SerializationBinder is OrleansJsonSerializationBinder binder && binder.GetType() == typeof(OrleansJsonSerializationBinder))
+            _typeNames = new(binder);
         _former = CreateForm(new(given));
         _whole = CreateForm(new(given) { StoresAll = true });
     }
@@ -115,6 +118,8 @@ internal sealed class JsonContracts : DefaultContractResolver
         {
             var serializer = JsonSerializer.CreateDefault(settings);
             serializer.CheckAdditionalContent = true;
+            if (contracts._typeNames is { } known && known.IsOf(serializer.SerializationBinder))
+                serializer.SerializationBinder = known;
             return serializer;
         });
         value = (T?)contracts.Read(record).Value;
