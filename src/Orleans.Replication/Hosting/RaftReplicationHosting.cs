@@ -159,6 +159,7 @@ public static class RaftReplicationServiceCollectionExtensions
     {
         OrleansVersions.Check();
         UnhandledConfigurationErrors.Observe();
+        LibraryPreload.Begin();
         if (services.Any(service => service.ServiceType == typeof(AccessClient)))
             throw new ReplicationConfigurationException(RemoteAccess.HasBoth);
 
