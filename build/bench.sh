@@ -26,9 +26,10 @@
 #   build/bench.sh kommander [--quick] [--json FILE]      16 Raft groups without Orleans beside 16 partitions of Kommander (NuGet): proposals of 256 bytes, and the start
 #   build/bench.sh day [--rounds N] [--json FILE]         the failed and the slow calls of a shop, and the warnings of its silos, while they are deployed, crash or
 #                                                         vanish; beside Redis with Orleans' directory and with a Redis directory. About 30 minutes
-#     ... --events Steady Deploy SlowStop Crash Outage Vanish Pause NewDisk Cold [--repeat N]
+#     ... --events FirstMinute Steady Deploy SlowStop Crash Outage Vanish Pause NewDisk Cold [--repeat N]
 #     ... --sides Raft RaftDefault Redis RedisDirectory Postgres [--postgres-programs DIR]
 #     ... [--stored N] [--active N] [--reminders N] [--rate N]
+#   build/bench.sh day --ready-to-run ...                 the same, with a shop that is compiled in advance. All silos inherit variables such as DOTNET_TieredPGO
 #   build/bench.sh against COMMIT day ...                 the same, but only with the library of that commit
 #   build/bench.sh clustering ...                         day, with other defaults: a cold start, a rolling restart and a kill, beside clustering on PostgreSQL
 #   build/bench.sh recovery [--megabytes N]               a silo that loses its disk gets a state of 500 MB back, and the writes meanwhile
@@ -45,6 +46,10 @@
 #                                                         2,000,000 grain states of 1 KiB. About 8 minutes, and 20 GB of disk
 #   build/bench.sh indexes [--states N] [--rounds N]      queries, writes and builds of an index with 100,000 and a million states of 1 KiB, beside PostgreSQL
 #                                                         with an index on a JSON member. About 15 minutes, and 10 GB of disk
+#   build/bench.sh jobs [--states N] [--rounds N]         an import, a build of two indexes, their audit and a deletion of 200,000 states; a queue; a restart; triggers
+#                                                         and unique keys; a conversion. Each job runs beside other writes. About 8 minutes for each of 3 rounds
+#     ... --parts Data Queue Start Writes Conversion      only these parts
+#   build/bench.sh against COMMIT jobs ...                the same, with the silos and the tool of both commits in turn
 #   build/bench.sh feeds [--states N] [--rounds N]        the processor time of a write with and without a feed, and how soon a reader gets a change. 2 minutes
 #   build/bench.sh churn [--cycles N...] [--callers N]    what a silo keeps after 10,000 and 100,000 cycles of short-lived grains with all kinds of data: records,
 #                                                         the size of a backup, the heap, and the time of reads
@@ -82,20 +87,47 @@ root="$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)"
 project="$root/tests/Orleans.Replication.Benchmarks"
 command=storage
 case "${1:-}" in
-  storage | hot | against | shards | kommander | day | clustering | recovery | restart | start | state-sizes | growth | indexes | feeds | churn | reads | calls | leases | directory | streams | dashboard | write-cost | overload | groups | data | sql | points | transports | frames | json | checks) command="$1"; shift ;;
+  storage | hot | against | shards | kommander | day | clustering | recovery | restart | start | state-sizes | growth | indexes | jobs | feeds | churn | reads | calls | leases | directory | streams | dashboard | write-cost | overload | groups | data | sql | points | transports | frames | json | checks) command="$1"; shift ;;
 esac
 
-# use_shop FOLDER: builds the application of 'day'.
+# use_shop FOLDER [--ready-to-run]: builds the application of 'day'.
 use_shop() {
-  dotnet build "$1" -c Release -v q --nologo >&2
-  arguments=(--work "$root/artifacts/$command" --shop "$1/bin/Release/net11.0/Orleans.Replication.Benchmarks.Shop.dll")
+  local output="$1/bin/Release/net11.0"
+  if [ "${2:-}" = --ready-to-run ]; then
+    output="$root/artifacts/ready-to-run"
+    dotnet publish "$1" -c Release -v q --nologo --use-current-runtime -p:PublishReadyToRun=true -o "$output" >&2
+  else
+    dotnet build "$1" -c Release -v q --nologo >&2
+  fi
+  arguments=(--work "$root/artifacts/$command" --shop "$output/Orleans.Replication.Benchmarks.Shop.dll")
+}
+
+# add_archive FOLDER: builds the application of 'jobs', and the tool of its commit.
+add_archive() {
+  local tool="$1/../../../src/Orleans.Replication.Cli"
+  dotnet build "$1" -c Release -v q --nologo -p:RunAnalyzers=false >&2
+  dotnet build "$tool" -c Release -v q --nologo -p:RunAnalyzers=false >&2
+  arguments+=(--archive "$1/bin/Release/net11.0/Orleans.Replication.Benchmarks.Archive.dll" --tool "$tool/bin/Release/net11.0/orleans-replication.dll")
+}
+
+# copy_application NAME: puts an application of this checkout into the sources of the other commit, at the same depth.
+copy_application() {
+  mkdir -p "$other/tests/applications/$1"
+  cp -p "$project/$1"/*.cs* "$other/tests/applications/$1"
 }
 
 arguments=()
 case "$command" in
   # The data lies beside the code and not in /tmp, which may be a memory disk: a write has to pay for its flush.
   storage | hot | recovery | restart | start | state-sizes | growth | indexes | feeds | churn | reads | calls | leases | directory | streams | dashboard | write-cost | overload | groups | data | sql | points) arguments=(--work "$root/artifacts/$command") ;;
-  day | clustering) use_shop "$project/Shop" ;;
+  day | clustering)
+    use_shop "$project/Shop" "${1:-}"
+    [ "${1:-}" != --ready-to-run ] || shift
+    ;;
+  jobs)
+    arguments=(--work "$root/artifacts/jobs")
+    add_archive "$project/Archive"
+    ;;
   shards) arguments=(--work "$root/artifacts/shards" --callers 16 64 256 --shards 16) command=storage ;;
   against)
     commit="$(git -C "$root" rev-parse --verify --short "${1:?usage: build/bench.sh against COMMIT}^{commit}")"
@@ -109,10 +141,15 @@ case "$command" in
     if [ "${1:-}" = day ]; then
       command=day
       shift
-      # The shop of this checkout, at the same depth in the sources of that commit.
-      mkdir -p "$other/tests/day/Shop"
-      cp -p "$project"/Shop/*.cs* "$other/tests/day/Shop"
-      use_shop "$other/tests/day/Shop"
+      copy_application Shop
+      use_shop "$other/tests/applications/Shop"
+    elif [ "${1:-}" = jobs ]; then
+      command=jobs
+      shift
+      arguments=(--work "$root/artifacts/jobs")
+      add_archive "$project/Archive"
+      copy_application Archive
+      add_archive "$other/tests/applications/Archive"
     else
       other="$other/tests/Orleans.Replication.Benchmarks"
       dotnet build "$other" -c Release -v q --nologo -p:RunAnalyzers=false >&2

@@ -9,6 +9,7 @@ using Orleans.Replication.Benchmarks.Groups;
 using Orleans.Replication.Benchmarks.Growth;
 using Orleans.Replication.Benchmarks.Hot;
 using Orleans.Replication.Benchmarks.Indexes;
+using Orleans.Replication.Benchmarks.Jobs;
 using Orleans.Replication.Benchmarks.Leases;
 using Orleans.Replication.Benchmarks.Partitions;
 using Orleans.Replication.Benchmarks.Reads;
@@ -48,6 +49,7 @@ return await new RootCommand("Measures Orleans.Replication.")
     new GrowthCommand(),
     new IndexesCommand(),
     new FeedsCommand(),
+    new JobsCommand(),
     new ChurnCommand(),
     new DataCommand(),
     new SqlCommand(),

@@ -7,7 +7,10 @@ namespace Orleans.Replication.Benchmarks.Day;
 
 internal enum DayEvent
 {
-    /// <summary>Nothing happens for 30 s.</summary>
+    /// <summary>All silos stop and start again, and then nothing happens for a minute. Meanwhile .NET compiles their code.</summary>
+    FirstMinute,
+
+    /// <summary>Nothing happens for 30 s. After <see cref="FirstMinute"/>, this is the steady state.</summary>
     Steady,
 
     /// <summary>A rolling restart, as the manual describes it.</summary>
@@ -45,7 +48,8 @@ internal sealed record EventResult(
     public bool IsSound => Losses.LostWrites == 0 && (Losses.LostSaves == 0 || !PromisesSaves);
 
     /// <summary>With another directory, a grain may be active twice during a stop, and lose one of its saves.</summary>
-    private bool PromisesSaves => Side is Side.Raft && Event is DayEvent.Steady or DayEvent.Deploy or DayEvent.SlowStop or DayEvent.Cold;
+    private bool PromisesSaves => Side is Side.Raft
+        && Event is DayEvent.FirstMinute or DayEvent.Steady or DayEvent.Deploy or DayEvent.SlowStop or DayEvent.Cold;
 }
 
 /// <summary>Plays the events of a day while the users call.</summary>
@@ -79,7 +83,7 @@ internal sealed class WorkingDay(ShopCluster cluster, Func<IEnumerable<int>> dat
 
         // The harm can last longer than the event.
         await cluster.Callers.UseAsync(All);
-        await DelayAsync(dayEvent switch { DayEvent.Steady => 0, DayEvent.Deploy or DayEvent.SlowStop => 5, _ => 15 });
+        await DelayAsync(dayEvent switch { DayEvent.FirstMinute or DayEvent.Steady => 0, DayEvent.Deploy or DayEvent.SlowStop => 5, _ => 15 });
         await cluster.Callers.UseAsync();
         var calls = await cluster.Callers.ReportAsync();
         var facts = _facts.ToDictionary(fact => fact.Key, fact => Math.Round(fact.Value.Median(), 2));
@@ -89,7 +93,8 @@ internal sealed class WorkingDay(ShopCluster cluster, Func<IEnumerable<int>> dat
 
     private Task RunAsync(DayEvent dayEvent) => dayEvent switch
     {
-        DayEvent.Steady => MeasureUsageAsync(),
+        DayEvent.FirstMinute => MeasureFirstMinuteAsync(),
+        DayEvent.Steady => MeasureUsageAsync(seconds: 30),
         DayEvent.Deploy => DeployAsync(),
         DayEvent.SlowStop => StopSlowlyAsync(silo: 1),
         DayEvent.Crash => CrashAsync(silo: 1, seconds: 1),
@@ -101,13 +106,20 @@ internal sealed class WorkingDay(ShopCluster cluster, Func<IEnumerable<int>> dat
         _ => throw new ArgumentOutOfRangeException(nameof(dayEvent)),
     };
 
-    private async Task MeasureUsageAsync()
+    private async Task MeasureFirstMinuteAsync()
     {
-        const int Seconds = 30;
+        await RestartAllAsync();
+        Note("startProcessorSeconds", ProcessorTime.Now(cluster.ProcessIds).Servers.TotalSeconds);
+        await cluster.Callers.UseAsync(All);
+        await MeasureUsageAsync(seconds: 60);
+    }
+
+    private async Task MeasureUsageAsync(int seconds)
+    {
         int[] servers = [.. cluster.ProcessIds, .. database()];
         var before = ProcessorTime.Now(servers);
-        await DelayAsync(Seconds);
-        Note("cores", (ProcessorTime.Now(servers) - before).Servers.TotalSeconds / Seconds);
+        await DelayAsync(seconds);
+        Note("cores", (ProcessorTime.Now(servers) - before).Servers.TotalSeconds / seconds);
         foreach (var id in cluster.ProcessIds)
         {
             using var process = Process.GetProcessById(id);

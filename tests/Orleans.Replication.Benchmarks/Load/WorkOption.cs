@@ -15,6 +15,7 @@ internal sealed class WorkOption : Option<DirectoryInfo>
     public DirectoryInfo Empty(ParseResult arguments)
     {
         var work = arguments.GetRequiredValue(this);
+        work.Refresh();
         if (work.Exists)
             work.Delete(recursive: true);
         return work;
