@@ -32,10 +32,16 @@ internal sealed class MemoryTable(IReplicatedTable table) : IStateTransaction
     public IEnumerable<KeyValuePair<ReadOnlyMemory<byte>, StateRecord>> Scan(ReadOnlyMemory<byte> prefix) =>
         ScanRange(prefix, null).TakeWhile(row => row.Key.Span.StartsWith(prefix.Span));
 
-    public IEnumerable<KeyValuePair<ReadOnlyMemory<byte>, StateRecord>> ScanRange(ReadOnlyMemory<byte> first, ReadOnlyMemory<byte>? end) =>
-        (_keys.Max is { } last && first.Span.SequenceCompareTo(last) <= 0 ? _keys.GetViewBetween(first.ToArray(), last) : [])
-            .TakeWhile(key => end is not { } bound || key.AsSpan().SequenceCompareTo(bound.Span) < 0)
-            .Select(key => KeyValuePair.Create<ReadOnlyMemory<byte>, StateRecord>(key, _records[key]));
+    /// <remarks>Each key is searched anew, because a command may delete the records of its scan.</remarks>
+    public IEnumerable<KeyValuePair<ReadOnlyMemory<byte>, StateRecord>> ScanRange(ReadOnlyMemory<byte> first, ReadOnlyMemory<byte>? end)
+    {
+        for (var key = FindFrom(first.ToArray()); key is not null; key = FindFrom([.. key, 0]))
+        {
+            if (end is { } bound && key.AsSpan().SequenceCompareTo(bound.Span) >= 0)
+                break;
+            yield return new(key, _records[key]);
+        }
+    }
 
     /// <summary>Keeps the changes, and reports them to the table.</summary>
     public void Commit(DateTimeOffset time, ReadOnlyMemory<byte> note)
@@ -65,6 +71,9 @@ internal sealed class MemoryTable(IReplicatedTable table) : IStateTransaction
             Store(key, before);
         _before.Clear();
     }
+
+    private byte[]? FindFrom(byte[] first) =>
+        _keys.Max is { } last && first.AsSpan().SequenceCompareTo(last) <= 0 ? _keys.GetViewBetween(first, last).Min : null;
 
     private void Change(byte[] key, StateRecord record)
     {
