@@ -26,6 +26,9 @@ internal sealed partial class JobRun(LedGroup led, string subject, TimeProvider 
 
     public RaftGroup Group => led.Group;
 
+    /// <inheritdoc cref="LedGroup.Term"/>
+    public object Term => led.Term;
+
     public IGroupClient Client { get; } = new LocalGroupClient(led.Group);
 
     /// <inheritdoc cref="LedGroup.Ended"/>

@@ -36,11 +36,14 @@ internal sealed record LeaderJob(string Subject, Func<JobRun, Task> RunAsync);
 
 /// <summary>A group, as one <see cref="IJobSource"/> sees it during one leadership of this silo.</summary>
 /// <param name="ended">Is cancelled when the leadership ends, or the silo stops.</param>
-internal sealed class LedGroup(RaftGroup group, CancellationToken ended)
+internal sealed class LedGroup(RaftGroup group, object term, CancellationToken ended)
 {
     private object? _notes;
 
     public RaftGroup Group => group;
+
+    /// <summary>The same object for all sources during this leadership, as a key for what they share.</summary>
+    public object Term => term;
 
     public CancellationToken Ended => ended;
 
@@ -150,7 +153,7 @@ internal sealed class LeaderJobs(
         public Term(RaftGroup group, Leadership leadership, CancellationToken stopping)
         {
             (Leadership, Ending) = (leadership, CancellationTokenSource.CreateLinkedTokenSource(leadership.Ended, stopping));
-            Led = new(group, Ending.Token);
+            Led = new(group, leadership, Ending.Token);
         }
 
         public Leadership Leadership { get; }

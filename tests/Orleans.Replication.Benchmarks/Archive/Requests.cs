@@ -75,8 +75,11 @@ internal sealed class Requests(
         _ => throw new ArgumentOutOfRangeException(nameof(request)),
     };
 
-    private string LineOf(int number) =>
-        $$"""{"grain":"{{ArchivePlan.DocumentType}}/{{number}}","name":"{{Declarations.State}}","value":{{serializer.Serialize(Document.Of(number))}}}""";
+    private string LineOf(int number)
+    {
+        var value = serializer.Serialize(Document.Of(number));
+        return $$"""{"grain":"{{ArchivePlan.DocumentType}}/{{number}}","name":"{{Declarations.State}}","value":{{value}}}""";
+    }
 
     private async Task<bool> QueryIndexesAsync(int states)
     {

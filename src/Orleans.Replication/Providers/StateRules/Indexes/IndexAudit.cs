@@ -42,11 +42,10 @@ internal sealed partial class IndexAudit(DeclaredRules own, IndexBuilds builds, 
 
     public IEnumerable<LeaderJob> FindDue(LedGroup led)
     {
-        var passes = led.Notes<ConcurrentDictionary<string, Pass>>();
         foreach (var ofState in own.Indexes.GroupBy(declared => declared.State))
         {
             var due = ofState.Where(declared => FindReady(led.Group, declared) is not null)
-                .Select(declared => FindPass(led.Group, declared, passes)).Where(pass => !pass.IsDone).ToList();
+                .Select(declared => FindPass(led, declared)).Where(pass => !pass.IsDone).ToList();
             if (due.Count > 0)
                 yield return new($"The comparison of indexes with the {ofState.Key.Source}", run => RunAsync(run, due));
         }
@@ -68,14 +67,17 @@ internal sealed partial class IndexAudit(DeclaredRules own, IndexBuilds builds, 
     /// <summary>A mark ends only after a comparison of all states, also if a former leader has set it.</summary>
     private static bool GoesOn(RaftGroup group, Pass pass) => pass.Next.Length > 0 && (pass.Left > 0 || IsMarked(group, pass.Index));
 
-    private Pass FindPass(RaftGroup group, DeclaredIndex declared, ConcurrentDictionary<string, Pass> passes)
+    private Pass FindPass(LedGroup led, DeclaredIndex declared)
     {
+        var group = led.Group;
+        var passes = led.Notes<ConcurrentDictionary<string, Pass>>();
+
         // The mark of a former leader can arrive late.
         if (passes.TryGetValue(declared.Id, out var known) && !(known.IsDone && IsMarked(group, declared)))
             return known;
 
         // The sample is the first states, because the repairs of another build begin there too.
-        var left = builds.IsOwn(group, declared) ? 0
+        var left = builds.IsOwn(led, declared) ? 0
             : _agreeing.GetOrCreateValue(group).ContainsKey(declared.Id) ? SampledStates
             : long.MaxValue;
         return passes[declared.Id] = new(declared) { Left = left };

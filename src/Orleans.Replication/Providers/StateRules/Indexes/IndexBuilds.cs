@@ -3,7 +3,6 @@ using System.Runtime.CompilerServices;
 using Orleans.Replication.Data;
 using Orleans.Replication.Jobs;
 using Orleans.Replication.Raft;
-using Orleans.Replication.Raft.Log;
 using static Orleans.Replication.Providers.StateRules.Indexes.DerivedTable;
 
 namespace Orleans.Replication.Providers.StateRules.Indexes;
@@ -19,12 +18,11 @@ internal sealed class IndexBuilds(DerivedSteps steps) : IDisposable
 
     private readonly ConditionalWeakTable<RaftGroup, ConcurrentDictionary<DeclaredState, Build>> _builds = [];
 
-    /// <summary>The indexes whose first step has run in each leadership.</summary>
-    private readonly ConditionalWeakTable<Leadership, ConcurrentDictionary<string, bool>> _begun = [];
+    /// <summary>The indexes whose first step has run in each <see cref="LedGroup.Term"/>.</summary>
+    private readonly ConditionalWeakTable<object, ConcurrentDictionary<string, bool>> _begun = [];
 
-    /// <summary>True if the present leadership has begun the build. Once such an index is ready, this process has derived all its keys.</summary>
-    public bool IsOwn(RaftGroup group, DeclaredIndex index) =>
-        group.Leadership is { } leadership && _begun.GetOrCreateValue(leadership).ContainsKey(index.Id);
+    /// <summary>True if this leadership has begun the build. Once such an index is ready, this process has derived all its keys.</summary>
+    public bool IsOwn(LedGroup led, DeclaredIndex index) => _begun.GetOrCreateValue(led.Term).ContainsKey(index.Id);
 
     /// <summary>
     /// Returns when the index is no longer being built. The first job of a state runs the steps of all its indexes, and the other
@@ -104,13 +102,12 @@ internal sealed class IndexBuilds(DerivedSteps steps) : IDisposable
     /// <returns>The header that the step has written, if the build goes on from it; otherwise null.</returns>
     private async Task<IndexHeader?> FillAsync(JobRun run, IndexHeader header, StatePage page)
     {
-        var leadership = run.Group.Leadership;
         var step = IndexTable.ToCommand(header, StepKind.Fill, page.Next, page.From(header.Next).Select(record => record.Key));
         var result = await run.Client.ProposeAsync(step, run.Ended).ConfigureAwait(false);
         if (result.Status != CommandStatus.Ok)
             return null;
-        if (header.Next.IsEmpty && leadership is not null)
-            _begun.GetOrCreateValue(leadership)[header.Id] = true;
+        if (header.Next.IsEmpty)
+            _begun.GetOrCreateValue(run.Term)[header.Id] = true;
 
         // A header with another version may belong to a later build, for which the page is too old.
         return IndexHeader.Find(run.Group, header.Name) is { Phase: IndexPhase.Building } next && next.Version == result.Version ? next : null;
