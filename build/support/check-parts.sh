@@ -15,7 +15,7 @@ list() {
   local project filter
   for project in "${@:2}"; do
     select_tests "$1" "$project"
-    dotnet test --test-modules "$(folder_of "$project")/bin/Release/net11.0/$project.dll" --no-ansi --no-progress --list-tests \
+    dotnet test --test-modules "$(folder_of "$project")/bin/Release/net11.0/$project.dll" --no-ansi --no-progress --list-tests text \
       "${filter[@]}" || [ $? -eq 8 ]
   done | sed -n 's/^  \([A-Za-z]*\.[^( ]*\).*/\1/p' | sort -u > "$work/$1"
   printf '%-10s %5d test methods\n' "$1" "$(wc -l < "$work/$1")"
