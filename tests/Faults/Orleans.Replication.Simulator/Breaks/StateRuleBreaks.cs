@@ -37,8 +37,10 @@ internal static class StateRuleBreaks
             Of(nameof(Indexes.A_silo_with_an_outdated_catalog_finds_moved_states))),
         new("index: steps expect no version", typeof(DerivedTable), nameof(DerivedTable.ToCommand), nameof(WithAnyVersion),
             Of(nameof(Indexes.A_late_step_of_a_build_has_no_effect))),
-        new("index: a step trusts its page", typeof(PagedRecord), nameof(PagedRecord.IsStill), nameof(AlwaysStill),
+        new("index: a step trusts its page", typeof(PagedRecord), nameof(PagedRecord.IsStill), nameof(AlwaysTrue),
             Of(nameof(SharedPasses.A_step_does_not_store_the_keys_of_a_state_that_has_changed_since_its_page), nameof(SharedPasses))),
+        new("index: each leader takes it for its own build", typeof(IndexBuilds), nameof(IndexBuilds.IsOwn), nameof(AlwaysTrue),
+            Of(nameof(SharedPasses.Two_indexes_share_one_pass_and_their_builder_does_not_compare_them), nameof(SharedPasses))),
         new("index: skipped states are not recorded", typeof(Selection), nameof(Selection.Problem), nameof(NoProblem),
             Of(nameof(Indexes.A_failing_selector_refuses_a_write_and_a_skipped_state_fails_queries))),
         new("index: a large load is refused", typeof(OpenedTables), $"set_{nameof(OpenedTables.IsTooLarge)}", nameof(Nothing),
@@ -123,7 +125,7 @@ internal static class StateRuleBreaks
         kind != IndexTable.StepKind.Fill || header.Phase != IndexPhase.Ready
         || Return(new(IndexTable.TableName, header.Keys.Header, new byte[] { 1, (byte)kind, (byte)data.Length }), out __result);
 
-    private static bool AlwaysStill(out bool __result) => Return(true, out __result);
+    private static bool AlwaysTrue(out bool __result) => Return(true, out __result);
 
     private static bool NoProblem(out string? __result) => Return(null, out __result);
 

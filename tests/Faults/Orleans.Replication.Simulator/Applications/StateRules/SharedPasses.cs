@@ -11,11 +11,8 @@ internal static class SharedPasses
     [Scenario]
     public static async Task Two_indexes_share_one_pass_and_their_builder_does_not_compare_them(Simulation sim)
     {
-        var it = await StartAsync(sim);
         var selectors = new Selectors();
-
-        await it.World.Deployment.RestartAsync(selectors.AddTo(it.World.Settings));
-        await selectors.RequireHitsAsync(it, "old", States);
+        var it = await BuildAsync(sim, selectors);
         await sim.Delay(Seconds(30));
 
         // The second index may be created after the first page, which is then read again.
@@ -31,12 +28,9 @@ internal static class SharedPasses
     [Scenario]
     public static async Task A_step_does_not_store_the_keys_of_a_state_that_has_changed_since_its_page(Simulation sim)
     {
-        var it = await StartAsync(sim);
         var selectors = new Selectors();
-        await it.World.Deployment.RestartAsync(selectors.AddTo(it.World.Settings));
-        await selectors.RequireHitsAsync(it, "old", States);
-        foreach (var machine in sim.Machines)
-            machine.Disk.FlushTime = Ms(50);
+        var it = await BuildAsync(sim, selectors);
+        SlowDownDisks(sim);
 
         // Each state is written once, so no later write hides an outdated key. Each moment has a write in each page.
         var rebuilding = it.World.Terminal.RequireAsync($"indexes rebuild {selectors.First.Name}");
@@ -55,12 +49,9 @@ internal static class SharedPasses
     [Scenario]
     public static async Task An_index_that_is_dropped_during_a_shared_build_is_built_from_its_start(Simulation sim)
     {
-        var it = await StartAsync(sim);
         var selectors = new Selectors();
-        await it.World.Deployment.RestartAsync(selectors.AddTo(it.World.Settings));
-        await selectors.RequireHitsAsync(it, "old", States);
-        foreach (var machine in sim.Machines)
-            machine.Disk.FlushTime = Ms(50);
+        var it = await BuildAsync(sim, selectors);
+        SlowDownDisks(sim);
 
         for (var round = 0; round < 12; round++)
         {
@@ -74,11 +65,21 @@ internal static class SharedPasses
 
     private static string KeyOf(int number) => $"g{number:D4}";
 
-    private static async Task<RuledCluster> StartAsync(Simulation sim)
+    /// <summary>A build then lasts long enough for other calls to meet it.</summary>
+    private static void SlowDownDisks(Simulation sim)
+    {
+        foreach (var machine in sim.Machines)
+            machine.Disk.FlushTime = Ms(50);
+    }
+
+    /// <summary>Stores the states, and then builds both indexes.</summary>
+    private static async Task<RuledCluster> BuildAsync(Simulation sim, Selectors selectors)
     {
         var it = await RuledCluster.StartAsync(sim, settings => settings);
         foreach (var some in Enumerable.Range(0, States).Chunk(250))
             await Task.WhenAll(some.Select(number => it.WriteAsync(KeyOf(number), isReplicated: true, "old")));
+        await it.World.Deployment.RestartAsync(selectors.AddTo(it.World.Settings));
+        await selectors.RequireHitsAsync(it, "old", States);
         return it;
     }
 
