@@ -31,10 +31,9 @@ public sealed class AlarmListTests
 
     [Fact]
     public void The_table_in_the_manual_is_that_of_the_list() => AssertPart(
-        "reference/metrics.md", "| alarm | health check | raised while | what to do | rules |\n|---|---|---|---|---|\n", "\n\n",
+        "reference/metrics.md", "| alarm | health check | raised while | rules |\n|---|---|---|---|\n", "\n\n",
         string.Join('\n', Alarms.All.Select(alarm =>
             $"| [{alarm.Title}](../{alarm.Manual}) | {CheckOf(alarm)} | {alarm.When}{(alarm.IsOfCluster ? ". Asks all silos" : "")} "
-            + $"| {alarm.Remedy.Replace(" '", " `").Replace("' ", "` ").Replace("'.", "`.").Replace("',", "`,")} "
             + $"| {Code(RulesOf(alarm).Select(rule => rule.Name))} |")));
 
     [Fact]
