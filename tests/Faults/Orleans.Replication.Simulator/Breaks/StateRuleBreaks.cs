@@ -6,6 +6,7 @@ using Orleans.Replication.Providers.StateRules.Expiry;
 using Orleans.Replication.Providers.StateRules.Feeds;
 using Orleans.Replication.Providers.StateRules.Indexes;
 using Orleans.Replication.Providers.StateRules.Triggers;
+using Orleans.Replication.ProviderSupport;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Raft.StateMachine;
@@ -73,6 +74,8 @@ internal static class StateRuleBreaks
         },
         new("trigger: a timeout frees the slot", typeof(RunningCalls), nameof(RunningCalls.Contains), nameof(False),
             $"{nameof(TriggerCalls)}.{nameof(TriggerCalls.A_method_that_outlasts_its_timeout_keeps_its_slot)}.Stored"),
+        new("trigger: each activation is trusted", typeof(HeldState), nameof(HeldState.CannotRevive), nameof(AlwaysTrue),
+            $"{nameof(TriggerCalls)}.{nameof(TriggerCalls.A_call_that_waits_behind_a_deletion_does_not_store_the_state_again)}.Group"),
         new("unique: the entries under way are ignored", typeof(AddedKey), nameof(AddedKey.RequireSingle), nameof(OnlyApplied), "triggers")
         {
             Rule = TriggersWorld.OneOwner,

@@ -2,6 +2,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Data;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.ProviderSupport;
 using Orleans.Runtime;
 using Orleans.Serialization.Invocation;
 
@@ -12,6 +13,7 @@ namespace Orleans.Replication.Providers.StateRules.Triggers;
 /// deletion, and the called method would store the state again. Skipping is always safe, because only the index decides
 /// which states are due. Any other call of a trigger counts among the <see cref="RunningCalls"/>.
 /// </summary>
+/// <remarks>The check costs a round trip to a majority. It is left out where the etag of the activation already prevents that write.</remarks>
 /// <param name="services">Has the routes to the groups, which a silo with a wrong declaration lacks.</param>
 internal sealed class DeletedStateFilter(RunningCalls running, IServiceProvider services) : IIncomingGrainCallFilter
 {
@@ -38,8 +40,13 @@ internal sealed class DeletedStateFilter(RunningCalls running, IServiceProvider 
         var (trigger, source, group, grain) = Read(marker);
         var isOfTrigger = context.TargetId == grain && context.SourceId is { } caller && caller.IsClient();
         if (!isOfTrigger)
+        {
             await context.Invoke().ConfigureAwait(true);
-        else if (await ExistsAsync(source, group, grain).ConfigureAwait(true))
+            return;
+        }
+
+        var isSafe = HeldState.CannotRevive(context.TargetContext, source.Provider, source.StateName);
+        if (isSafe || await ExistsAsync(source, group, grain).ConfigureAwait(true))
             await running.InvokeAsync(trigger, context).ConfigureAwait(true);
         else
             context.Response = Response.Completed;
