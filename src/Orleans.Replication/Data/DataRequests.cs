@@ -6,6 +6,7 @@ using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.States;
+using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Model;
 using Orleans.Replication.Network.Rpc;
 
@@ -14,12 +15,12 @@ namespace Orleans.Replication.Data;
 /// <summary>Answers <c>orleans-replication state</c>, <c>usage</c>, <c>sql</c>, <c>changes</c>, <c>export</c> and <c>import</c>.</summary>
 internal sealed partial class DataRequests(
     StateListing listing, DataRoutes routes, IUniqueKeys keys, [SiloClock] TimeProvider time, ILoggerFactory loggers,
-    IServiceProvider services) : IDataRequests, IDisposable
+    IServiceProvider services) : IDataRequests
 {
     private readonly ILogger _logger = loggers.CreateLogger(LogCategories.Data).WithPrintableText();
 
     /// <summary>Imports take half of the cores at most. The others are for the application's calls, and for the compiler of .NET.</summary>
-    private readonly SemaphoreSlim _decoding = new(Math.Max(1, Environment.ProcessorCount / 2));
+    private readonly WorkSlots _decoding = new(Math.Max(1, Environment.ProcessorCount / 2), time);
 
     public async Task<DataReply> AnswerAsync(
         RpcCall<AdminResponse> call, DataRequest request, CancellationToken cancellationToken)
@@ -32,8 +33,6 @@ internal sealed partial class DataRequests(
             call.Summary = $"{reply.Verdicts.Count(verdict => verdict == RevertVerdict.Unchanged)} deleted";
         return reply;
     }
-
-    public void Dispose() => _decoding.Dispose();
 
     private static string Count(long entries) => entries == 1 ? "1 entry" : $"{entries} entries";
 
@@ -142,15 +141,8 @@ internal sealed partial class DataRequests(
 
     private async Task<List<DecodedEntry>> DecodeAsync(LineDecoder decoder, CancellationToken cancellationToken)
     {
-        await _decoding.WaitAsync(cancellationToken).ConfigureAwait(false);
-        try
-        {
-            return await decoder.DecodeAsync(cancellationToken).ConfigureAwait(false);
-        }
-        finally
-        {
-            _decoding.Release();
-        }
+        using var slot = await _decoding.TakeAsync(cancellationToken).ConfigureAwait(false);
+        return await decoder.DecodeAsync(cancellationToken).ConfigureAwait(false);
     }
 
     /// <returns>The reply, and after a check also the changes that the import would make.</returns>

@@ -2,6 +2,8 @@ using System.Collections.Concurrent;
 using System.Runtime.CompilerServices;
 using Orleans.Replication.Data;
 using Orleans.Replication.Jobs;
+using Orleans.Replication.Lifecycle;
+using Orleans.Replication.Model;
 using Orleans.Replication.Raft;
 using static Orleans.Replication.Providers.StateRules.Indexes.DerivedTable;
 
@@ -11,10 +13,10 @@ namespace Orleans.Replication.Providers.StateRules.Indexes;
 /// Builds all new indexes of a state in one pass. It derives the keys of a page before it proposes the steps, so the writes of the
 /// group do not wait while states are deserialized. Thread-safe.
 /// </summary>
-internal sealed class IndexBuilds(DerivedSteps steps) : IDisposable
+internal sealed class IndexBuilds(DerivedSteps steps, [SiloClock] TimeProvider time)
 {
     /// <summary>One page is derived at a time. So the builds take one core at most, however many shards this silo leads.</summary>
-    private readonly SemaphoreSlim _deriving = new(1);
+    private readonly WorkSlots _deriving = new(1, time);
 
     private readonly ConditionalWeakTable<RaftGroup, ConcurrentDictionary<DeclaredState, Build>> _builds = [];
 
@@ -51,8 +53,6 @@ internal sealed class IndexBuilds(DerivedSteps steps) : IDisposable
         }
     }
 
-    public void Dispose() => _deriving.Dispose();
-
     private static IndexHeader? FindBuilding(RaftGroup group, DeclaredIndex index) =>
         IndexHeader.Find(group, index.Index.Name) is { Phase: IndexPhase.Building } header && header.Id == index.Id ? header : null;
 
@@ -88,15 +88,8 @@ internal sealed class IndexBuilds(DerivedSteps steps) : IDisposable
 
     private async Task<StatePage> DeriveAsync(JobRun run, DeclaredIndex[] indexes, ReadOnlyMemory<byte> from)
     {
-        await _deriving.WaitAsync(run.Ended).ConfigureAwait(false);
-        try
-        {
-            return steps.ReadPage(run.Group, indexes[0].State.Source, indexes, from);
-        }
-        finally
-        {
-            _deriving.Release();
-        }
+        using var slot = await _deriving.TakeAsync(run.Ended).ConfigureAwait(false);
+        return steps.ReadPage(run.Group, indexes[0].State.Source, indexes, from);
     }
 
     /// <returns>The header that the step has written, if the build goes on from it; otherwise null.</returns>
