@@ -54,29 +54,13 @@ internal sealed class DataCluster(string folder, params string[] settings) : IAs
     /// <exception cref="InvalidOperationException">The tool has failed.</exception>
     public async Task RunToolAsync(string[] arguments, Action<string>? output, CancellationToken cancellationToken)
     {
-        var start = new ProcessStartInfo("dotnet", [FindTool(Path.GetDirectoryName(Program)!), .. arguments])
+        var id = 0;
+        var tool = new ToolProcess(FindTool(Path.GetDirectoryName(Program)!), Plan[0].Servers[0], Token)
         {
-            RedirectStandardOutput = true,
-            RedirectStandardError = true,
-            Environment = { ["ORLEANS_REPLICATION_TOKEN"] = Token, ["ORLEANS_REPLICATION_AT"] = Plan[0].Servers[0] },
+            HeapBytes = ToolHeapBytes,
+            Started = started => id = started,
         };
-        if (ToolHeapBytes is { } heap)
-            start.Environment["DOTNET_GCHeapHardLimit"] = $"{heap:X}";
-        using var tool = Process.Start(start)!;
-        await using var stopping = cancellationToken.Register(tool.Kill);
-        var errors = tool.StandardError.ReadToEndAsync(cancellationToken);
-        var reading = Task.Run(
-            async () =>
-            {
-                while (await tool.StandardOutput.ReadLineAsync(cancellationToken) is { } line)
-                    output?.Invoke(line);
-                await tool.WaitForExitAsync(cancellationToken);
-            },
-            cancellationToken);
-        await SampleAsync(reading, () => _toolBytes = Math.Max(_toolBytes, MemoryOf(tool.Id)));
-        if (tool.ExitCode != 0)
-            throw new InvalidOperationException(
-                $"'{string.Join(' ', arguments)}' ended with exit code {tool.ExitCode}: {await errors}");
+        await SampleAsync(tool.RunAsync(arguments, output, cancellationToken), () => _toolBytes = Math.Max(_toolBytes, MemoryOf(id)));
     }
 
     /// <summary>Measures a step: its time, and the highest resident memory of the tool and of any silo meanwhile.</summary>

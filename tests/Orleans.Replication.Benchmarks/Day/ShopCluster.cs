@@ -79,23 +79,18 @@ internal sealed partial class ShopCluster(string program, ShopPlan plan, Cancell
     /// <summary>Runs the tool against a silo until it succeeds.</summary>
     public async Task RunToolAsync(int silo, params string[] arguments)
     {
-        var tool = DataCluster.FindTool(AppContext.BaseDirectory);
-        var start = new ProcessStartInfo("dotnet", [tool, .. arguments, "--at", $"127.0.0.1:{plan.Ports[silo].Raft}"])
-        {
-            RedirectStandardOutput = true,
-            RedirectStandardError = true,
-            Environment = { ["ORLEANS_REPLICATION_TOKEN"] = plan.Token },
-        };
+        var tool = new ToolProcess(DataCluster.FindTool(AppContext.BaseDirectory), $"127.0.0.1:{plan.Ports[silo].Raft}", plan.Token);
         for (var waiting = Stopwatch.StartNew(); ; await Task.Delay(TimeSpan.FromSeconds(2), cancellationToken))
         {
-            using var process = Process.Start(start)!;
-            var output = await Task.WhenAll(
-                process.StandardOutput.ReadToEndAsync(cancellationToken), process.StandardError.ReadToEndAsync(cancellationToken));
-            await process.WaitForExitAsync(cancellationToken);
-            if (process.ExitCode == 0)
+            try
+            {
+                await tool.RunAsync(arguments, output: null, cancellationToken);
                 return;
-            if (waiting.Elapsed > Eventually.StartLimit)
-                throw new InvalidOperationException($"'{string.Join(' ', arguments)}' has failed: {string.Concat(output)}");
+            }
+            catch (InvalidOperationException) when (waiting.Elapsed <= Eventually.StartLimit)
+            {
+                // The silo may still be starting.
+            }
         }
     }
 

@@ -58,19 +58,10 @@ internal sealed class ArchiveCluster(string program, string tool, string folder,
     /// <exception cref="InvalidOperationException">The tool has failed, or has printed something else.</exception>
     public async Task RunToolAsync(string expected, params string[] arguments)
     {
-        var start = new ProcessStartInfo("dotnet", [tool, .. arguments, "--at", $"127.0.0.1:{Plan.Ports[0][0]}"])
-        {
-            RedirectStandardOutput = true,
-            RedirectStandardError = true,
-            Environment = { ["ORLEANS_REPLICATION_TOKEN"] = Plan.Token },
-        };
-        using var process = Process.Start(start)!;
-        await using var stopping = cancellationToken.Register(process.Kill);
-        var output = string.Concat(await Task.WhenAll(
-            process.StandardOutput.ReadToEndAsync(cancellationToken), process.StandardError.ReadToEndAsync(cancellationToken)));
-        await process.WaitForExitAsync(cancellationToken);
-        if (process.ExitCode != 0 || !output.Contains(expected, StringComparison.Ordinal))
-            throw new InvalidOperationException($"'{string.Join(' ', arguments)}' has not printed '{expected}': {output}");
+        List<string> lines = [];
+        await new ToolProcess(tool, $"127.0.0.1:{Plan.Ports[0][0]}", Plan.Token).RunAsync(arguments, lines.Add, cancellationToken);
+        if (!lines.Exists(line => line.Contains(expected, StringComparison.Ordinal)))
+            throw new InvalidOperationException($"'{string.Join(' ', arguments)}' has not printed '{expected}': {string.Join('\n', lines)}");
     }
 
     public async ValueTask DisposeAsync()
