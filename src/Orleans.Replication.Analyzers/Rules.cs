@@ -83,7 +83,7 @@ internal static class Rules
         "A parameter of a primary constructor is not stored",
         "Copy '{0}' into a member with [Id], and use only that member, because the parameter is not stored");
 
-    // The template does not raise the next two: an enum need not be a refusal, and a failed condition can mean "already done".
+    // An enum need not be a refusal, and a failed condition can mean "already done".
     public static readonly DiagnosticDescriptor EnumIsIgnored = Create(
         "ORLREP016",
         DiagnosticSeverity.Info,

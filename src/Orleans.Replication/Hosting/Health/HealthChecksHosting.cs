@@ -14,7 +14,7 @@ public static partial class RaftReplicationExtensions
     /// Those with the tag <c>ready</c> fail while the silo should get no calls, or a rollout must wait. The tag
     /// <c>established</c> means "has been ready, and is live". Use it on a platform such as ECS, which replaces a silo that fails
     /// its only probe. The others are for alerts, and have their name as the tag.
-    /// <c>docs/reference/metrics.md</c> lists all of them, with their remedies.
+    /// <c>docs/reference/metrics.md</c> lists all of them.
     /// A probe is answered within half a second. If other silos are slower, a check that asks them reports its previous result.
     /// </summary>
     /// <remarks>

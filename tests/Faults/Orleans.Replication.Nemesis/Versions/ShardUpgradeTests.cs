@@ -12,7 +12,7 @@ namespace Orleans.Replication.Nemesis.Versions;
 /// A cluster of a release, with shards, under load and with scheduled backups, is upgraded one silo at a time (SAFETY 15).
 /// If the release speaks the newest cluster version, the drill has no rise.
 /// </summary>
-[Trait(Procedure.Trait, "operate/upgrades.md#restart-one-silo-after-the-other")]
+[Trait(Procedure.Trait, "operate/deploy.md#restart-one-silo-after-the-other")]
 [Trait(Procedure.Trait, "operate/upgrades.md#a-new-release-of-orleansreplication")]
 public sealed class ShardUpgradeTests(ITestOutputHelper output)
 {
