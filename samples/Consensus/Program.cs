@@ -13,7 +13,7 @@ Dictionary<Libp2pRaftPeer, OpLogConsensus<Ledger, Enter>> peers = [];
 // Each process of a real group does this once.
 async Task StartAsync(string folder, string listen, string[] voters)
 {
-    var ledger = new OpLogConsensus<Ledger, Enter>("ledger", initial: new(0, 0, 1)) { StrictValues = true };
+    var ledger = new OpLogConsensus<Ledger, Enter>("ledger", initial: new(0, 0, 1));
     var peer = await Libp2pRaftPeer.StartAsync(folder, listen, voters, [ledger.Table]);
     ledger.Attach(peer.Group);
     peers.Add(peer, ledger);

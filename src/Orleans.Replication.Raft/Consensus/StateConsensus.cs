@@ -34,10 +34,10 @@ public class StateConsensus<TState> : IConsensus<TState>
 
     /// <summary>
     /// True to refuse a state or an operation of which the default JSON would certainly lose a part, such as a get-only
-    /// list. Otherwise, such a loss logs one warning. Set it on every member, because the leader checks the results of
-    /// operations. It has no effect on your own codec, or on one with your own options. Default: false.
+    /// list. With false, such a loss logs one warning. The leader checks the results of operations, so use the same value on
+    /// every member. It has no effect on your own codec, or on one with your own options. Default: true.
     /// </summary>
-    public bool StrictValues { get; init; }
+    public bool StrictValues { get; init; } = true;
 
     /// <summary>
     /// The number of states that are kept, for rollbacks and subscriptions: 1 to 10,000. Default: 32. Each kept state uses disk space on every member. For each change, the setting

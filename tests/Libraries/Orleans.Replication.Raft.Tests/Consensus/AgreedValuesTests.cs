@@ -87,17 +87,17 @@ public sealed class AgreedValuesTests
     public async Task A_result_that_cannot_be_decoded_is_refused_without_the_option()
     {
         await using var cluster = await ConsensusCluster<OpLogConsensus<Limit, Lower>, Limit>.StartAsync(
-            1, _ => new("limit", new(5)));
+            1, _ => new("limit", new(5)) { StrictValues = false });
         var limit = cluster.All.Single();
         await Assert.ThrowsAsync<CommandFailedException>(async () => await limit.CommitOpAsync(new Lower(9), Cancelled));
         Assert.Equal(4, (await limit.CommitOpAsync(new Lower(1), Cancelled)).State.Value);
     }
 
     [Fact]
-    public async Task A_strict_consensus_refuses_each_way_to_a_loss_and_stays_consistent()
+    public async Task A_default_consensus_refuses_each_way_to_a_loss_and_stays_consistent()
     {
         await using var cluster = await ConsensusCluster<OpLogConsensus<Pins, Pin>, Pins>.StartAsync(
-            1, _ => new("pins", new()) { StrictValues = true });
+            1, _ => new("pins", new()));
         var pins = cluster.All.Single();
         var lossy = new Pins { Names = { "a" } };
         await pins.CommitStateAsync(new(), Cancelled);

@@ -152,7 +152,7 @@ public sealed class Libp2pRaftPeerTests : IAsyncDisposable
     {
         foreach (var i in peers)
         {
-            _counters[i] = new("counter", new(0)) { StrictValues = true };
+            _counters[i] = new("counter", new(0));
             _peers[i] = await Libp2pRaftPeer.StartAsync(
                 FolderOf(i), _listen[i], _voters, [_counters[i].Table], cancellationToken: Cancelled);
             _counters[i].Attach(_peers[i].Group);
