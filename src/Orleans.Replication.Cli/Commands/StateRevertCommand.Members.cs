@@ -44,9 +44,11 @@ internal sealed partial class StateRevertCommand
     {
         List<string> members = [.. (arguments.GetValue(_members) ?? []).Distinct()];
         members.ForEach(path => MemberPath.Parse(path));
-        if (members.Count > 0 && Array.Find([_wholeGrains, _byValue, _unchecked], arguments.GetValue) is { } option)
+        if (members.Count > 0 && Array.Find([_wholeGrains, _byValue, _unchecked], IsGiven) is { } option)
             throw new ArgumentException($"{option.Name} is only for a revert of whole entries. Leave it out, or leave out --member.");
         return members;
+
+        bool IsGiven(Option<bool> one) => arguments.GetResult(one) is { Implicit: false };
     }
 
     private async Task<int> RevertMembersAsync(Revert revert, List<string> members, CancellationToken cancellationToken)

@@ -31,7 +31,8 @@ internal sealed partial class StateRevertCommand : DataCommand
     };
     private readonly Option<bool> _wholeGrains = new("--whole-grains")
     {
-        Description = "All selected entries of a grain stay if one does. Use it with --skip-changed.",
+        Description = "All selected entries of a grain stay if one does. With false, a repeated transfer can pay twice.",
+        DefaultValueFactory = _ => true,
     };
     private readonly Option<bool> _byValue = new("--by-value")
     {
@@ -304,13 +305,13 @@ internal sealed partial class StateRevertCommand : DataCommand
         if (plan.SplitGrains > 0)
         {
             Note(arguments, "A split grain can keep a balance and lose the id of its transfer, so that a repetition pays twice. "
-                + "To leave these grains as they are, add --whole-grains.");
+                + "To leave these grains as they are, remove '--whole-grains false'.");
         }
 
         if (plan[RevertStep.Changed] + plan[RevertStep.InDoubt] > 0 && !arguments.GetValue(_skip))
         {
             Note(arguments, "Some entries cannot be reverted, and reverting only the others can undo one side of a transfer. "
-                + "To do that nevertheless, add --skip-changed. Use it with --whole-grains.");
+                + "To do that nevertheless, add --skip-changed.");
             return false;
         }
 

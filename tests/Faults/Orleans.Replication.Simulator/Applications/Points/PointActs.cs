@@ -115,7 +115,7 @@ internal sealed class PointActs(ApplicationWorld world, DataActs data, PointStor
             var paying = _sim.Chance(0.5) ? PayAsync(row, Ms(_sim.Between(1, 400))) : null;
             if (world.Healed.IsCompleted && _sim.Chance(0.15))
                 world.Disturb(Ms(_sim.Between(20, 500)));
-            var options = _sim.Pick("", "--whole-grains", "--by-value", "--whole-grains --by-value");
+            var options = _sim.Pick("--whole-grains false", "", "--whole-grains false --by-value", "--by-value");
             var reply = await world.Terminal.RunAsync(
                 $"state revert {row} --to {good.File} --bad {bad.File} {options} --yes --json");
             var sums = reply.Output.Contains("putBack", StringComparison.Ordinal)

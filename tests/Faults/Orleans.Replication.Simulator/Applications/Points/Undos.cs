@@ -54,8 +54,8 @@ internal sealed class Undos(Simulation sim, ApplicationWorld world, PointStore s
         await it.AddAsync("ann", 1);
         await it.AddAsync("bob", 1);
 
-        await it.RunAsync($"{revert} --dry-run", 1, "splits purse/ann", "--whole-grains");
-        await it.RunAsync($"{revert} --whole-grains --by-value", 1, "kept\tpurse/ann\toutcomes", "0 entries, and deleted 1");
+        await it.RunAsync($"{revert} --whole-grains false --dry-run", 1, "splits purse/ann", "--whole-grains");
+        await it.RunAsync($"{revert} --by-value", 1, "kept\tpurse/ann\toutcomes", "0 entries, and deleted 1");
 
         await it.PayAsync(1, "ann", "bob");
         await it.RequireBalancesAsync(("ann", 91), ("bob", 11), ("cy", 0));

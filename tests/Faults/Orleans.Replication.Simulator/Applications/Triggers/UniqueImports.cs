@@ -79,7 +79,7 @@ internal sealed class UniqueImports(SenderCluster it, string type)
         await test.ClaimAsync("1=z");
         revert = $"state revert --to {good} --bad {await test.BackUpAsync()} --yes";
         await test.ClaimAsync("4=x");
-        foreach (var options in (string[])["", "--dry-run", "--whole-grains", "--member Address"])
+        foreach (var options in (string[])["", "--dry-run", "--whole-grains false", "--member Address"])
             await test.RequireRefusalAsync($"{revert} {options}", "x", 1, 4);
     }
 
