@@ -28,6 +28,7 @@ public sealed partial class GrainExampleTests
             "Orleans:Clustering:ServeGateways=true");
 
         await CheckRequestsAsync(http);
+        Assert.Equal(["*"], await File.ReadAllLinesAsync(shop.PathOf("data/.gitignore"), TestContext.Current.CancellationToken));
 
         using var client = new ExampleProcess(new("docs/build/clients.md", "GetState")
         {

@@ -60,7 +60,8 @@ internal static class DataFolder
     {
         try
         {
-            Directory.CreateDirectory(folder);
+            if (!Directory.Exists(folder))
+                Create(folder);
             return PeerIdentity.LoadOrCreate(Path.Combine(folder, Key));
         }
         catch (Exception error) when (error is IOException or UnauthorizedAccessException)
@@ -68,5 +69,13 @@ internal static class DataFolder
             throw new ReplicationConfigurationException(
                 $"The data folder '{folder}' cannot be used: {error.Message}{FileOwners.Explain(folder, error)}", error);
         }
+    }
+
+    /// <summary>The default folder lies in the project. Its key and its data must not get into the repository.</summary>
+    private static void Create(string folder)
+    {
+        Directory.CreateDirectory(folder);
+        using var rules = new FileStream(Path.Combine(folder, ".gitignore"), FileMode.OpenOrCreate, FileAccess.Write, FileShare.ReadWrite);
+        rules.Write("*\n"u8);
     }
 }
