@@ -49,6 +49,8 @@ internal sealed partial class DeclaredContracts(IServiceProvider services, ILogg
 
     public bool HasName(StateAddress state) => States.Count > 0 && _names.Contains(state.CatalogName);
 
+    public bool Has(StateAddress state) => States.Exists(one => one.Address == state);
+
     public IReadOnlyList<DeclaredContract> Describe(DescribedStates states, CancellationToken cancellationToken) =>
         Describe(States.Where(state => states == DescribedStates.All || !IsDeferred(state)), cancellationToken);
 

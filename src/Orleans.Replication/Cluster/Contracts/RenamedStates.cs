@@ -5,7 +5,7 @@ using Orleans.Replication.Serialization.Contracts;
 namespace Orleans.Replication.Cluster.Contracts;
 
 /// <summary>
-/// Finds a new state that is probably a stored one under another name. Its grains would start empty.
+/// Finds a new state that is probably a stored one under another name, or of another kind. Its grains would start empty.
 /// </summary>
 /// <remarks>
 /// A state that this build lacks may belong to silos with another role. So it counts only with evidence that it was this silo's:
@@ -21,7 +21,7 @@ internal sealed class RenamedStates(IDeclaredContracts declared, DataRoutes rout
         IReadOnlyList<DeclaredContract> added, NotedContracts noted, CancellationToken cancellationToken)
     {
         Dictionary<StateAddress, StateAddress> found = [];
-        if (added.Count == 0 || noted.States.Keys.All(declared.HasName))
+        if (added.Count == 0 || noted.States.Keys.All(declared.Has))
             return found;
         var catalog = await routes.ReadCatalogAsync(cancellationToken).ConfigureAwait(false);
         var vanished = FindVanished(noted, catalog).FindAll(one => added.Any(one.MayHaveBecome));
@@ -49,21 +49,32 @@ internal sealed class RenamedStates(IDeclaredContracts declared, DataRoutes rout
         return
         [
             .. from state in noted.States
-               where !declared.HasName(state.Key)
+               where !declared.Has(state.Key)
                let entry = catalog.Find(state.Key.CatalogName)
-               let place = entry?.Places.FirstOrDefault(one => one == state.Key.Provider || DataNames.KindOf(one) == state.Key.Provider)
+               let place = entry?.Places.FirstOrDefault(one => IsPlaceOf(state.Key, one))
                where place is not null
-               select new VanishedState(state.Key, place, state.Value, entry!.GrainClasses, state.Value.Served.Any(ofLastBuild.Contains)),
+               select new VanishedState(state.Key, place, state.Value, entry!.GrainClasses, state.Value.Served.Any(ofLastBuild.Contains))
+               {
+                   KeepsName = declared.HasName(state.Key),
+               },
         ];
     }
+
+    /// <summary>The address of a replicated state or a collection names its kind instead of a provider.</summary>
+    private static bool IsPlaceOf(StateAddress state, string place) =>
+        state.Provider.Contains('/', StringComparison.Ordinal) ? place == state.Provider : DataNames.KindOf(place) == DataNames.States;
 
     private sealed record VanishedState(
         StateAddress Address, string Place, NotedContract Noted, IReadOnlyList<string> GrainClasses, bool WasInFolder)
     {
         private readonly Lazy<ContractSet?> _contract = new(() => Noted.Unpack());
 
+        /// <summary>True if this build has the name too. The catalog judges a change of its place, so only another kind counts here.</summary>
+        public bool KeepsName { get; init; }
+
         public bool MayHaveBecome(DeclaredContract own) =>
-            (WasInFolder || Address.GrainType == own.Address.GrainType || GrainClasses.Contains(own.GrainClass))
+            (!KeepsName || (Address.CatalogName == own.Address.CatalogName && Place == own.Place))
+            && (WasInFolder || Address.GrainType == own.Address.GrainType || GrainClasses.Contains(own.GrainClass))
             && _contract.Value is { } set && set.States.GetValueOrDefault(Address) is { } state
             && ContractRules.IsSuccessor(set, state, own);
     }

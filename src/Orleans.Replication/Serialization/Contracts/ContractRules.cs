@@ -43,6 +43,9 @@ internal interface IDeclaredContracts
     /// <summary>True if a grain class declares a state with this grain type and name, in any provider.</summary>
     bool HasName(StateAddress state);
 
+    /// <summary>True if a grain class declares exactly this state.</summary>
+    bool Has(StateAddress state);
+
     /// <summary>Returns these states. Describes each state only once, and never throws because of a class.</summary>
     IReadOnlyList<DeclaredContract> Describe(DescribedStates states, CancellationToken cancellationToken);
 
@@ -112,12 +115,15 @@ internal static class ContractRules
         static string? List(List<string> members) => members.Count > 0 ? string.Join(", ", members.Distinct().Take(MaxMembers)) : null;
     }
 
-    /// <summary>True if a type is the former one, maybe with classes that were renamed in a way that keeps their records.</summary>
+    /// <summary>
+    /// True if a state has the grain type and the name of the former one, as when a state becomes a collection. Also true if it
+    /// stores the former type, maybe with classes that were renamed in a way that keeps their records.
+    /// </summary>
     public static bool IsSuccessor(ContractSet formerSet, StateContract former, DeclaredContract own)
     {
         var before = former.Type.Parts.ToList();
         var now = own.State.Type.Parts.ToList();
-        return former.Type.Text == own.State.Type.Text
+        return former.Address.CatalogName == own.Address.CatalogName || former.Type.Text == own.State.Type.Text
             || (before.Count == now.Count && before.Count > 0 && before.Zip(now).All(pair => IsSame(pair.First, pair.Second)));
 
         bool IsSame(StoredType stored, StoredType read) =>
@@ -126,10 +132,10 @@ internal static class ContractRules
                 : stored.Name == read.Name && stored.Arguments.Length == read.Arguments.Length;
     }
 
-    /// <summary>The break of a new state that has the class of a vanished one.</summary>
+    /// <summary>The break of a new state that has the class or the name of a vanished one.</summary>
     public static string DescribeRename(StateAddress former) =>
-        $"It looks like {former} with a new name or provider, and its grains would start empty. Keep the provider, the state name "
-        + $"\"{former.StateName}\", and the grain type, for example with [GrainType(\"{former.GrainType}\")].";
+        $"It looks like {former} with a new name, provider or kind, and its grains would start empty. Keep the provider, the kind, "
+        + $"the state name \"{former.StateName}\", and the grain type, for example with [GrainType(\"{former.GrainType}\")].";
 
     /// <summary>Describes each provider whose states no contract can check.</summary>
     public static IEnumerable<string> FindUnchecked(IEnumerable<DeclaredContract> states) =>

@@ -25,6 +25,8 @@ internal sealed class SimulatedClaims(SiloSettings settings, SiloLayout layout) 
 
     public bool HasName(StateAddress state) => false;
 
+    public bool Has(StateAddress state) => false;
+
     public const string RightData = "the catalog: a silo with a changed setting reads and writes nothing";
 
     public const string Provider = "ledger";

@@ -180,8 +180,9 @@ public sealed class VerifyTests : IDisposable
 
     [Theory]
     [InlineData("state contract-device/state ", "state former-device/state ", "[GrainType(\"former-device\")]")]
+    [InlineData("/parts in dictionaries binary KeyValuePair<", "/parts in states binary Dictionary<", "would start empty")]
     [InlineData("  subclass ", "  subclass Shop.Stopped\n\njson class Shop.Stopped\n\njson abstract X\n  subclass ", "Shop.Stopped")]
-    public void A_renamed_grain_type_and_a_removed_event_are_breaks(string now, string former, string expected)
+    public void A_renamed_grain_type_another_kind_and_a_removed_event_are_breaks(string now, string former, string expected)
     {
         PretendFormer(now, former);
 

@@ -327,6 +327,25 @@ internal static class ChangedClasses
     }
 
     [Scenario]
+    public static async Task A_state_becomes_a_collection_only_on_purpose(Simulation sim)
+    {
+        var it = await DeviceCluster.StartAsync(sim, settings => settings with { DeviceClass = typeof(AsReplicatedState) });
+
+        var refusal = await it.RequireRefusalAsync(it.Silos[0], it.With(typeof(AsLog)), "would start empty");
+        await it.RequireStartAsync(it.Silos[0], it.With(typeof(AsLog), refuses: true, DeviceCluster.PermitIn(refusal)));
+        await it.RequireStartAsync(it.Silos[0], it.With(typeof(AsReplicatedState)));
+        await it.RequireActiveAsync();
+    }
+
+    [Scenario]
+    public static async Task A_renamed_grain_class_with_a_collection_is_refused(Simulation sim)
+    {
+        var it = await DeviceCluster.StartAsync(sim, settings => settings with { DeviceClass = typeof(AsLog) });
+
+        await it.RequireRefusalAsync(it.Silos[0], it.With(typeof(RenamedLog)), "would start empty");
+    }
+
+    [Scenario]
     public static async Task A_grain_class_without_records_may_be_renamed(Simulation sim)
     {
         var it = await DeviceCluster.StartAsync(sim, settings => settings with { Silos = 1 }, stores: false);

@@ -1,3 +1,5 @@
+using System.Reflection;
+
 namespace Orleans.Replication.Simulator.Applications;
 
 internal interface IDevice : IGrainWithStringKey
@@ -11,7 +13,7 @@ internal interface IDevice : IGrainWithStringKey
     Task<string> ReadStatus();
 }
 
-/// <summary>One grain type in five builds, and one with another name. A silo has its <see cref="Settings.DeviceClass"/>.</summary>
+/// <summary>One grain type in several builds, and two with another name. A silo has its <see cref="Settings.DeviceClass"/>.</summary>
 internal static class DeviceBuilds
 {
     public const string Type = "device";
@@ -31,8 +33,8 @@ internal static class DeviceBuilds
     }
 
     public static IEnumerable<Type> OtherThan(Type? build) =>
-        new[] { typeof(First), typeof(WithLevel), typeof(WithName), typeof(Breaking), typeof(BreakingWithLevel), typeof(Renamed) }
-            .Where(other => other != build);
+        typeof(DeviceBuilds).GetNestedTypes(BindingFlags.NonPublic)
+            .Where(other => other.IsDefined(typeof(GrainTypeAttribute)) && other != build);
 
     [GenerateSerializer]
     internal sealed record Plain<TStatus>(TStatus Status)
@@ -68,6 +70,32 @@ internal static class DeviceBuilds
         }
 
         public Task<string> ReadStatus() => Task.FromResult($"{typeof(TState).GetProperty("Status")!.GetValue(state.State)}");
+    }
+
+    internal abstract class LogGrain(IReplicatedLog<Status> log) : Grain, IDevice
+    {
+        public async Task<string?> Activate() => $"{await log.AppendAsync(Status.Active)}";
+
+        public Task Reset() => log.AppendAsync(Status.New).AsTask();
+
+        public async Task<string> ReadStatus() => (await log.GetExtentAsync()).Count > 0 ? $"{Status.Active}" : $"{Status.New}";
+    }
+
+    [GrainType(Type)]
+    internal sealed class AsLog([ReplicatedState(State)] IReplicatedLog<Status> log) : LogGrain(log);
+
+    /// <summary><see cref="AsLog"/> with another grain type.</summary>
+    [GrainType("logger")]
+    internal sealed class RenamedLog([ReplicatedState(State)] IReplicatedLog<Status> log) : LogGrain(log);
+
+    [GrainType(Type)]
+    internal sealed class AsReplicatedState([ReplicatedState(State)] IReplicatedState<Plain<Status>> state) : Grain, IDevice
+    {
+        public async Task<string?> Activate() => $"{await state.OverwriteAsync(new(Status.Active))}";
+
+        public Task Reset() => state.OverwriteAsync(new()).AsTask();
+
+        public async Task<string> ReadStatus() => $"{await state.ReadAsync(value => value.Status)}";
     }
 
     [GrainType(Type)]
