@@ -1,14 +1,16 @@
+using System.Diagnostics.CodeAnalysis;
+
 namespace Orleans.Replication.Lifecycle;
 
 /// <summary>
 /// Limits how many cores a kind of background work takes. The work runs code of the application, such as a selector, which may hang.
 /// So each piece of work has its slot for <see cref="MaxHold"/> at most, and then goes on without one. Thread-safe.
 /// </summary>
+[SuppressMessage("Design", "CA1001", Justification = "Work that has hung may return its slot after the silo has stopped.")]
 internal sealed class WorkSlots(int count, TimeProvider time)
 {
     public static readonly TimeSpan MaxHold = TimeSpan.FromSeconds(1);
 
-    /// <summary>Never disposed: work that has hung may return its slot after the silo has stopped.</summary>
     private readonly SemaphoreSlim _free = new(count);
 
     /// <summary>Waits for a slot. Dispose the result when the work has ended.</summary>
