@@ -20,17 +20,25 @@ public sealed class LowDiskTests
         Assert.SkipUnless(disks.AreMounted, CannotMount);
         await using var cluster = await StartAsync(disks, members);
         var replicas = cluster.Members.Select(member => member.Group.Replica).ToList();
-        var written = await FillAsync(cluster);
+        var written = await FillAsync(cluster, 0);
         Assert.InRange(written, DiskBytes / 8 / ValueBytes, DiskBytes / ValueBytes);
 
-        // Every member refuses writes, but still reads and deletes. No member goes out of service.
-        foreach (var member in cluster.Members)
-        {
-            await Eventually.TrueAsync("the alarm", () => member.Group.GetStatus().DiskAlarm is not null);
-            await Assert.ThrowsAsync<GroupDiskFullException>(async () => await member.Group.ProposeAsync(KeyValueTable.Put("more", "value")));
-            Assert.Equal(ValueBytes, (await member.ReadLinearizableAsync("key-0"))!.Length);
-        }
+        // A slow merge can make room long after the last refusal, and end the alarm. The test then fills that room too.
+        await Eventually.HoldsAsync(
+            async _ =>
+            {
+                if (await AllRefuseWithAlarmAsync(cluster))
+                    return true;
+                written = await FillAsync(cluster, written);
+                return false;
+            },
+            "every member has the alarm, and refuses writes",
+            TestContext.Current.CancellationToken,
+            Eventually.StartLimit);
 
+        // Every member still reads and deletes. No member goes out of service.
+        foreach (var member in cluster.Members)
+            Assert.Equal(ValueBytes, (await member.ReadLinearizableAsync("key-0"))!.Length);
         for (var i = 0; i < written; i++)
             await cluster.Members[0].Group.ProposeAsync(KeyValueTable.Delete("key-" + i));
         await Eventually.TrueAsync("room for new data", () => replicas.TrueForAll(replica => replica!.DiskAlarm is null));
@@ -197,11 +205,25 @@ public sealed class LowDiskTests
         return cluster;
     }
 
-    /// <summary>Writes until a write is refused permanently.</summary>
-    /// <returns>The number of values that were written.</returns>
-    private static async Task<int> FillAsync(TestCluster cluster)
+    private static async Task<bool> AllRefuseWithAlarmAsync(TestCluster cluster)
     {
-        var written = 0;
+        foreach (var member in cluster.Members)
+        {
+            if (member.Group.GetStatus().DiskAlarm is null)
+                return false;
+            var error = await Record.ExceptionAsync(async () => await member.Group.ProposeAsync(KeyValueTable.Put("more", "value")));
+            if (error is null)
+                return false;
+            Assert.IsType<GroupDiskFullException>(error);
+        }
+
+        return true;
+    }
+
+    /// <summary>Adds values to those that are written, until a write is refused for five seconds.</summary>
+    /// <returns>The number of all values.</returns>
+    private static async Task<int> FillAsync(TestCluster cluster, int written)
+    {
         while (await TryWriteAsync(cluster, written))
             written++;
         return written;
