@@ -9,8 +9,8 @@ using Orleans.Runtime;
 namespace Orleans.Replication.Providers.GrainDirectories;
 
 /// <summary>
-/// Stops a starting silo that differs from the active silos in whether the Raft directory is its default. Each of the two directories
-/// would activate its own copy of a grain.
+/// Stops a starting silo that differs from the active silos in whether the Raft directory is its default, or in the directory of a
+/// grain class. Each of the two directories would activate its own copy of a grain.
 /// </summary>
 /// <remarks>
 /// In the Raft membership table, the row of a silo has its directory from the insert on, and the check reads the table later. So of
@@ -25,6 +25,9 @@ internal sealed class SameDirectory(
     private const string Raft = "raft";
     private const string Other = "other";
 
+    /// <summary>In the field <c>FaultZone</c> of a row: no grain class of the silo names a directory.</summary>
+    private const int AllClassesDefault = 1;
+
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(100);
 
     public static void AddTo(IServiceCollection services)
@@ -34,11 +37,14 @@ internal sealed class SameDirectory(
         services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>, SameDirectory>();
     }
 
-    /// <summary>Writes the directory into the new row of this silo. Orleans does not use that field, and keeps it at each update.</summary>
+    /// <summary>Writes the directory into the new row of this silo. Orleans does not use these fields, and keeps them at each update.</summary>
     public static void Mark(MembershipEntry row, IServiceProvider services)
     {
-        if (row.SiloAddress.Equals(services.GetRequiredService<ILocalSiloDetails>().SiloAddress))
-            row.UpdateZone = (int)services.GetRequiredService<DirectoryChoice>().FindDefault(services);
+        if (!row.SiloAddress.Equals(services.GetRequiredService<ILocalSiloDetails>().SiloAddress))
+            return;
+        row.UpdateZone = (int)services.GetRequiredService<DirectoryChoice>().FindDefault(services);
+        var manifest = services.GetRequiredService<IClusterManifestProvider>().LocalGrainManifest;
+        row.FaultZone = ClassDirectories.AreAllDefault(manifest) ? AllClassesDefault : 0;
     }
 
     public void Participate(ISiloLifecycle observer) =>
@@ -91,7 +97,7 @@ internal sealed class SameDirectory(
         var rows = await table.ReadAllAsync(cancellationToken).ConfigureAwait(false);
         var others = rows.Members.Select(row => row.Item1).Where(row => !row.SiloAddress.Equals(self.SiloAddress)).ToList();
         var active = others.Where(row => row.Status == SiloStatus.Active).Select(WithDirectory).ToList();
-        if (active.Exists(silo => silo.Directory is null))
+        if (active.Exists(silo => silo.Directory is null) || !active.TrueForAll(silo => TryCompareClasses(silo.Row)))
         {
             await membership.Refresh(new(rows.Version.Version), cancellationToken).ConfigureAwait(false);
             return false;
@@ -105,6 +111,22 @@ internal sealed class SameDirectory(
         if (rivals.FirstOrDefault(silo => silo.Directory == opposite).Row is { } other)
             throw new ReplicationConfigurationException(Describe(own, other));
         return true;
+    }
+
+    /// <returns>False if the comparison needs the manifest of the other silo, and that has not arrived.</returns>
+    /// <exception cref="ReplicationConfigurationException">A grain class has another directory there.</exception>
+    private bool TryCompareClasses(MembershipEntry other)
+    {
+        var own = manifests.LocalGrainManifest;
+        if (other.FaultZone == AllClassesDefault && ClassDirectories.AreAllDefault(own))
+            return true;
+        if (!manifests.Current.Silos.TryGetValue(other.SiloAddress, out var manifest))
+            return false;
+        if (ClassDirectories.FindChange(own, manifest, name => choice.Uses(name, services)) is not { } change)
+            return true;
+        throw new ReplicationConfigurationException(
+            $"{change} on silo {other.SiloName} ({other.SiloAddress}). Grains would be active twice. To change the directory, stop all "
+            + "silos once, and then start them. To join now, give the class its former [GrainDirectory].");
     }
 
     private (MembershipEntry Row, DefaultDirectory? Directory) WithDirectory(MembershipEntry row) => (row, FindDirectory(row));

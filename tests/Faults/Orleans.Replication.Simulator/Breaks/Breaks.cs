@@ -129,6 +129,8 @@ internal static class Breaks
             World: "DirectoryForAll.A_rollout_keeps_calls_linearizable_and_loses_no_save"),
         new("a joining silo does not show its directory", typeof(Providers.GrainDirectories.SameDirectory), "Mark", nameof(Nothing),
             World: "DirectorySwitches.Of_silos_that_differ_and_start_together_only_one_kind_serves"),
+        new("the directories of classes are not compared", typeof(Providers.GrainDirectories.SameDirectory), "TryCompareClasses",
+            nameof(True), World: "DirectorySwitches.A_class_changes_its_directory_only_with_all_silos_stopped.ToRaft"),
         new("each entry of a stopping silo has its own command", typeof(Providers.GrainDirectories.JointRemovals), "TryJoinAsync",
             nameof(FalseTask), World: "DirectoryLoad.The_removals_of_a_stopping_silo_share_their_commands"),
         new("an outage ends the cleanup of the directory", typeof(Providers.GrainDirectories.RaftGrainDirectory), "IsOutage",

@@ -1,10 +1,11 @@
 using Microsoft.Extensions.DependencyInjection;
+using Orleans.Metadata;
 using Orleans.Replication.Providers.Clustering.Membership;
 using static Orleans.Replication.Simulator.Applications.DirectoryCluster;
 
 namespace Orleans.Replication.Simulator.Applications;
 
-/// <summary>Silos that differ in their default grain directory never serve together.</summary>
+/// <summary>Silos that differ in their default grain directory, or in that of a class, never serve together.</summary>
 internal static class DirectorySwitches
 {
     private const int Grains = 8;
@@ -57,6 +58,30 @@ internal static class DirectorySwitches
     public static Task Rows_without_a_mark_are_judged_by_the_manifest(Simulation sim, Switch direction) => RefuseRolloutAsync(
         sim, ForAllGrains(sim) with { HasRaftAsDefaultDirectory = direction == Switch.FromRaft, More = RemoveMark });
 
+    [Scenario]
+    public static async Task A_class_changes_its_directory_only_with_all_silos_stopped(Simulation sim, Switch direction)
+    {
+        var plain = ForAllGrains(sim) with { More = silo => NameDirectory(silo, name: null) };
+        var named = ForAllGrains(sim) with { More = silo => NameDirectory(silo, Settings.Directory) };
+        var changed = direction == Switch.ToRaft ? named : plain;
+        var cluster = await StartAsync(sim, direction == Switch.ToRaft ? plain : named);
+        var first = cluster.Silos[0];
+        await CallAllAsync(cluster.Silos[1], Grains, grain => grain.Add(1));
+        await first.StopAsync();
+        first.OwnSettings = changed;
+
+        await first.StartAsync();
+        await sim.Delay(Seconds(1));
+
+        var exit = first.LastExit ?? "nothing";
+        sim.Require(!first.IsServing && exit.Contains(Refusal) && exit.Contains("[GrainDirectory]"), $"{first} reports: {exit}");
+        first.OwnSettings = null;
+        await cluster.WaitForAsync(cluster.Silos, "ready", "settings", "catalog");
+        await cluster.RestartAsync(changed);
+        await cluster.WaitForAsync(cluster.Silos, "ready", "settings", "catalog");
+        await RequireNumbersAsync(first, Grains, 1);
+    }
+
     /// <summary>The silos are held until both are joining, so that neither finds an active silo.</summary>
     [Scenario]
     public static async Task Of_silos_that_differ_and_start_together_only_one_kind_serves(Simulation sim)
@@ -107,6 +132,9 @@ internal static class DirectorySwitches
         await RequireNumbersAsync(first, Grains, 1, 2);
     }
 
+    private static void NameDirectory(ISiloBuilder silo, string? name) =>
+        silo.Services.AddSingleton<IGrainPropertiesProvider>(new OrdinaryDirectory(name));
+
     private static void RemoveMark(ISiloBuilder silo)
     {
         var registration = silo.Services.Single(service => service.ServiceType == typeof(RaftMembershipTable));
@@ -116,5 +144,18 @@ internal static class DirectorySwitches
             table.BeforeInsert = null;
             return table;
         });
+    }
+
+    /// <summary>Gives the ordinary grain this directory, and each other class that is not replicated the default one.</summary>
+    private sealed class OrdinaryDirectory(string? name) : IGrainPropertiesProvider
+    {
+        public void Populate(Type grainClass, GrainType grainType, Dictionary<string, string> properties)
+        {
+            const string Key = WellKnownGrainTypeProperties.GrainDirectory;
+            if (properties.GetValueOrDefault(Key) == Settings.Directory)
+                properties.Remove(Key);
+            if (name is not null && grainClass.IsAssignableTo(typeof(IOrdinary)))
+                properties[Key] = name;
+        }
     }
 }
