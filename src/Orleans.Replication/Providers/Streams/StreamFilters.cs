@@ -63,15 +63,12 @@ internal sealed class StreamFilters(InternalParts parts, IServiceProvider servic
         foreach (var name in services.GetServices<RaftStreamProvider>().Select(provider => provider.Name))
         {
             var kinds = services.GetRequiredService<IOptionsMonitor<StreamPubSubOptions>>().Get(name).PubSubType;
+            Part[] ofExplicit = [.. StreamParts.ForExplicitSubscriptions, StreamParts.Observers, .. LocalActivations.Parts];
             parts.Require(
-                $"Stream provider '{name}'",
-                [.. StreamParts.ForDelivery,
-                    .. kinds == StreamPubSubType.ImplicitOnly ? [] : StreamParts.ForExplicitSubscriptions]);
+                $"Stream provider '{name}'", [.. StreamParts.ForDelivery, .. kinds == StreamPubSubType.ImplicitOnly ? [] : ofExplicit]);
             parts.Prefer(
                 "When a silo stops, subscribers can get an error for an event that still arrives.", StreamParts.ReportError);
             parts.Prefer("A stopping silo leaves all its streams at once, which can make their group busy.", StreamParts.Leave);
-            parts.Prefer(
-                "An activation drops the events of a subscription that another one has made meanwhile.", StreamParts.Observers);
         }
 
         // With the registry's interface, the SubscriptionFilter refuses only those grains that really subscribe.

@@ -14,7 +14,7 @@ public sealed class StreamInternalsTests
 {
     private const string Provider = "events";
 
-    private static readonly Part[] Optional = [StreamParts.ReportError, StreamParts.Leave, StreamParts.Observers];
+    private static readonly Part[] Optional = [StreamParts.ReportError, StreamParts.Leave];
 
     private interface IChanged
     {
@@ -32,7 +32,7 @@ public sealed class StreamInternalsTests
     }
 
     public static TheoryData<string> Required =>
-        [.. InternalPartsTests.PartsOf(typeof(StreamParts)).Except(Optional).Select(part => part.Name)];
+        [.. InternalPartsTests.PartsOf(typeof(StreamParts)).Except(Optional).Concat(LocalActivations.Parts).Select(part => part.Name)];
 
     public static TheoryData<string> WithFallback =>
         [.. Optional.Concat(InternalPartsTests.PartsOf(typeof(RegistryStates), typeof(PullingAgents)))
