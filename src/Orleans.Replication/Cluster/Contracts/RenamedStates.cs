@@ -67,6 +67,9 @@ internal sealed class RenamedStates(IDeclaredContracts declared, DataRoutes rout
     private sealed record VanishedState(
         StateAddress Address, string Place, NotedContract Noted, IReadOnlyList<string> GrainClasses, bool WasInFolder)
     {
+        /// <summary>Unrelated states often have one thing in common. For example, both are queues of strings.</summary>
+        private const int MinSigns = 2;
+
         private readonly Lazy<ContractSet?> _contract = new(() => Noted.Unpack());
 
         /// <summary>True if this build has the name too. The catalog judges a change of its place, so only another kind counts here.</summary>
@@ -74,8 +77,25 @@ internal sealed class RenamedStates(IDeclaredContracts declared, DataRoutes rout
 
         public bool MayHaveBecome(DeclaredContract own) =>
             (!KeepsName || (Address.CatalogName == own.Address.CatalogName && Place == own.Place))
-            && (WasInFolder || Address.GrainType == own.Address.GrainType || GrainClasses.Contains(own.GrainClass))
+            && (WasInFolder || HasGrainOf(own))
             && _contract.Value is { } set && set.States.GetValueOrDefault(Address) is { } state
-            && ContractRules.IsSuccessor(set, state, own);
+            && ContractRules.IsSuccessor(set, state, own)
+            && CountSigns(set, state, own) >= MinSigns;
+
+        private bool HasGrainOf(DeclaredContract own) =>
+            Address.GrainType == own.Address.GrainType || GrainClasses.Contains(own.GrainClass);
+
+        /// <summary>Counts what both states share: the grain, the name, the provider or kind, and a class of the application.</summary>
+        private int CountSigns(ContractSet set, StateContract state, DeclaredContract own)
+        {
+            bool[] signs =
+            [
+                HasGrainOf(own),
+                Address.StateName == own.Address.StateName,
+                Address.Provider == own.Address.Provider,
+                state.Type.Parts.Any(part => set.Find(state.Format, part) is not null),
+            ];
+            return signs.Count(sign => sign);
+        }
     }
 }

@@ -346,6 +346,24 @@ internal static class ChangedClasses
     }
 
     [Scenario]
+    public static async Task A_state_with_two_new_names_is_recognized_by_its_class(Simulation sim)
+    {
+        var it = await DeviceCluster.StartAsync(sim);
+
+        await it.RequireRefusalAsync(it.Silos[0], it.With(typeof(RenamedTwice)), "would start empty");
+    }
+
+    [Scenario]
+    public static async Task A_silo_may_swap_features_that_share_only_a_type_of_the_framework(Simulation sim)
+    {
+        var it = await DeviceCluster.StartAsync(sim, settings => settings with { DeviceClass = typeof(Texts) });
+
+        await it.RequireRefusalAsync(it.Silos[0], it.With(typeof(RenamedTexts)), "would start empty");
+        await it.RequireStartAsync(it.Silos[0], it.With(typeof(OtherTexts)));
+        it.RequireWarnings(0);
+    }
+
+    [Scenario]
     public static async Task A_grain_class_without_records_may_be_renamed(Simulation sim)
     {
         var it = await DeviceCluster.StartAsync(sim, settings => settings with { Silos = 1 }, stores: false);

@@ -88,6 +88,31 @@ internal static class DeviceBuilds
     [GrainType("logger")]
     internal sealed class RenamedLog([ReplicatedState(State)] IReplicatedLog<Status> log) : LogGrain(log);
 
+    internal abstract class TextsGrain(IReplicatedLog<string> log) : Grain, IDevice
+    {
+        public async Task<string?> Activate() => $"{await log.AppendAsync($"{Status.Active}")}";
+
+        public Task Reset() => log.AppendAsync($"{Status.New}").AsTask();
+
+        public async Task<string> ReadStatus() => (await log.GetExtentAsync()).Count > 0 ? $"{Status.Active}" : $"{Status.New}";
+    }
+
+    [GrainType(Type)]
+    internal sealed class Texts([ReplicatedState(State)] IReplicatedLog<string> log) : TextsGrain(log);
+
+    /// <summary><see cref="Texts"/> with another grain type.</summary>
+    [GrainType("notes")]
+    internal sealed class RenamedTexts([ReplicatedState(State)] IReplicatedLog<string> log) : TextsGrain(log);
+
+    /// <summary>Another feature, which shares only the type of its items with <see cref="Texts"/>.</summary>
+    [GrainType("printer")]
+    internal sealed class OtherTexts([ReplicatedState("jobs")] IReplicatedLog<string> log) : TextsGrain(log);
+
+    /// <summary><see cref="First"/> with another grain type and another name for its state.</summary>
+    [GrainType("widget")]
+    internal sealed class RenamedTwice([PersistentState("settings")] IPersistentState<Plain<Status>> state)
+        : DeviceGrain<Plain<Status>>(state, new(Status.Active));
+
     [GrainType(Type)]
     internal sealed class AsReplicatedState([ReplicatedState(State)] IReplicatedState<Plain<Status>> state) : Grain, IDevice
     {
