@@ -29,11 +29,14 @@ internal static class ClassDirectories
         return changes.Min(StringComparer.Ordinal);
     }
 
+    /// <summary>The key under which Orleans looks for the directory of a class in the services.</summary>
+    public static string ServiceKeyOf(GrainProperties? grain)
+    {
+        var name = grain?.Properties.GetValueOrDefault(WellKnownGrainTypeProperties.GrainDirectory);
+        return string.IsNullOrWhiteSpace(name) ? GrainDirectoryAttribute.DEFAULT_GRAIN_DIRECTORY : name;
+    }
+
     /// <returns>Null for a replicated class, which is in no directory.</returns>
     private static string? NameOf(GrainProperties grain) =>
-        grain.Properties.GetValueOrDefault(WellKnownGrainTypeProperties.GrainDirectory) switch
-        {
-            ReplicatedPlacement.DirectoryName => null,
-            var name => string.IsNullOrWhiteSpace(name) ? GrainDirectoryAttribute.DEFAULT_GRAIN_DIRECTORY : name,
-        };
+        ServiceKeyOf(grain) is var name and not ReplicatedPlacement.DirectoryName ? name : null;
 }

@@ -30,10 +30,7 @@ internal sealed class PlacementLookups(IServiceProvider services) : IGrainDirect
                 return true;
         }
 
-        var name = properties?.Properties.GetValueOrDefault(WellKnownGrainTypeProperties.GrainDirectory);
-        if (string.IsNullOrWhiteSpace(name))
-            name = GrainDirectoryAttribute.DEFAULT_GRAIN_DIRECTORY;
-        if (services.GetKeyedService<IGrainDirectory>(name) is not RaftGrainDirectory raft)
+        if (services.GetKeyedService<IGrainDirectory>(ClassDirectories.ServiceKeyOf(properties)) is not RaftGrainDirectory raft)
             return false;
         grainDirectory = new View(raft, services, new(() => HasOnlyKnownPlacement(grainType, properties)));
         return true;
