@@ -1,3 +1,4 @@
+using System.Reflection;
 using Orleans.Replication.Cluster.Contracts;
 using Orleans.Replication.Serialization.Contracts;
 using Orleans.Replication.Simulator.Applications;
@@ -16,11 +17,17 @@ internal static class ContractBreaks
             Of(nameof(ChangedClasses.A_restore_brings_the_contracts_back_and_the_folder_knows_its_later_build))),
         new("contracts: a refused build runs operations", typeof(ContractCheck), nameof(ContractCheck.Refusal), nameof(NoRefusal),
             Of(nameof(ChangedClasses.A_build_that_will_be_refused_runs_no_operation_while_it_leads))),
+        new("contracts: one sign makes a rename", VanishedState, "CountSigns", nameof(AllSigns),
+            Of(nameof(ChangedClasses.A_silo_may_swap_features_that_share_only_a_type_of_the_framework))),
     ];
+
+    private static Type VanishedState => typeof(RenamedStates).GetNestedType(nameof(VanishedState), BindingFlags.NonPublic)!;
 
     private static string Of(string scenario) => $"{nameof(ChangedClasses)}.{scenario}";
 
     private static bool Never(out bool __result) => Return(false, out __result);
+
+    private static bool AllSigns(out int __result) => Return(int.MaxValue, out __result);
 
     private static bool NoRefusal(out string? __result) => Return(null, out __result);
 }
