@@ -17,6 +17,12 @@ internal sealed class StagedCopy(IGroupClient group, Replacement copy, int maxCo
 
     private static readonly TimeSpan TurnPause = TimeSpan.FromMilliseconds(100);
 
+    /// <summary>
+    /// The log of the copy takes space until the next snapshot, so a shortage may end by itself. The wait is short, because
+    /// other writes are refused until the copy is discarded.
+    /// </summary>
+    private static readonly TimeSpan SpacePatience = TimeSpan.FromSeconds(30);
+
     public long Id => copy.Id;
 
     public static Replacement Describe(EntryPlace place, long id) => new()
@@ -47,7 +53,7 @@ internal sealed class StagedCopy(IGroupClient group, Replacement copy, int maxCo
         var load = new BulkLoad(group, maxCommandBytes, time)
         {
             Guard = new(ReplacementTable.TableName, ReplacementTable.CopyKey(copy.Id), version),
-            WaitsForSpace = false,
+            SpacePatience = SpacePatience,
         };
         try
         {

@@ -74,7 +74,7 @@ internal sealed class StreamHandover(CatalogContent catalog, string name, IServi
         {
             if (await CounterAsync(group).ConfigureAwait(false) >= counter)
                 return;
-            await new BulkLoad(group, cluster.Settings.MaxCommandBytes, _time) { Patience = TimeSpan.Zero, WaitsForSpace = false }
+            await new BulkLoad(group, cluster.Settings.MaxCommandBytes, _time) { Patience = TimeSpan.Zero }
                 .RaiseAsync(counter, groupTime: default, cancellationToken).ConfigureAwait(false);
         }
     }
