@@ -19,7 +19,7 @@ internal static class Scalars
     /// <summary>Compares numbers by value, texts ordinally, and times with their kind or offset.</summary>
     public static bool AreEqual(object value, object copy) => (value, copy) switch
     {
-        (DateTime one, DateTime other) => one == other && one.Kind == other.Kind,
+        (DateTime one, DateTime other) => one.Kind == other.Kind && (one == other || IsSkippedTo(one, other)),
         (DateTimeOffset one, DateTimeOffset other) => one.EqualsExact(other),
         (byte[] one, byte[] other) => one.AsSpan().SequenceEqual(other),
         _ when value.GetType() != copy.GetType() && IsNumber(value) && IsNumber(copy) => DigitsOf(value) == DigitsOf(copy),
@@ -54,6 +54,13 @@ internal static class Scalars
 
     /// <summary>True for the keys with which JSON stores its metadata.</summary>
     public static bool IsReservedKey(string? key) => key is "$id" or "$ref" or "$type" or "$values" or "$value";
+
+    /// <summary>
+    /// True for a local time that the clock skips, such as 2:30 at the start of summer time, and its copy 3:30. Serializers store
+    /// a local time as an instant, and both are the same instant.
+    /// </summary>
+    private static bool IsSkippedTo(DateTime time, DateTime copy) =>
+        time.Kind == DateTimeKind.Local && TimeZoneInfo.Local.IsInvalidTime(time) && time.ToUniversalTime() == copy.ToUniversalTime();
 
     /// <summary>Returns the shortest text of a number, which is the same for 1.50m and 1.5.</summary>
     private static string DigitsOf(object number)

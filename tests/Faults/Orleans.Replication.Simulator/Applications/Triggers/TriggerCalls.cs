@@ -141,39 +141,24 @@ internal static class TriggerCalls
         await RequireAlarmAsync(it, "has failed with InvalidOperationException");
     }
 
-    /// <remarks>Only the simulator can change the zone of its process, because no other test runs beside a scenario.</remarks>
     [Scenario]
     public static async Task A_due_time_without_a_kind_counts_as_UTC(Simulation sim, Zone zone)
     {
-        var former = Environment.GetEnvironmentVariable("TZ");
-        SetZone(zone == Zone.East ? "Europe/Berlin" : "America/Los_Angeles");
-        try
-        {
-            var trigger = new StateTrigger<Sender, ISender>(
-                "plain-time", Senders.Stored, Senders.State,
-                due: state => state.Outbox.Min(letter => letter.NotBefore)?.DateTime,
-                call: grain => grain.Send(isTimed: true));
-            var it = await SenderCluster.StartAsync(
-                sim, SenderRules.None, settings => settings with { Silos = 1, More = silo => silo.AddStateTrigger(trigger) });
-            var earliest = await it.Deployment.TryCallAsync(services => Senders.In(services, Grain(1)).Post(new(0, DateTimeOffset.MinValue)));
-            sim.Require(earliest is null, $"The earliest time is refused: {earliest}");
-            var letter = await it.PostAsync(Grain(2), Seconds(30));
+        using var local = new LocalZone(zone == Zone.East ? "Europe/Berlin" : "America/Los_Angeles");
+        var trigger = new StateTrigger<Sender, ISender>(
+            "plain-time", Senders.Stored, Senders.State,
+            due: state => state.Outbox.Min(letter => letter.NotBefore)?.DateTime,
+            call: grain => grain.Send(isTimed: true));
+        var it = await SenderCluster.StartAsync(
+            sim, SenderRules.None, settings => settings with { Silos = 1, More = silo => silo.AddStateTrigger(trigger) });
+        var earliest = await it.Deployment.TryCallAsync(services => Senders.In(services, Grain(1)).Post(new(0, DateTimeOffset.MinValue)));
+        sim.Require(earliest is null, $"The earliest time is refused: {earliest}");
+        var letter = await it.PostAsync(Grain(2), Seconds(30));
 
-            await sim.Delay(Seconds(25));
-            sim.Require(it.Mailbox.Received.SetEquals([0]), "A call is early, or that for the earliest time is missing.");
-            await sim.Delay(Seconds(10));
-            sim.Require(it.Mailbox.Received.Contains(letter), "The call is late.");
-        }
-        finally
-        {
-            SetZone(former);
-        }
-
-        static void SetZone(string? name)
-        {
-            Environment.SetEnvironmentVariable("TZ", name);
-            TimeZoneInfo.ClearCachedData();
-        }
+        await sim.Delay(Seconds(25));
+        sim.Require(it.Mailbox.Received.SetEquals([0]), "A call is early, or that for the earliest time is missing.");
+        await sim.Delay(Seconds(10));
+        sim.Require(it.Mailbox.Received.Contains(letter), "The call is late.");
     }
 
     private static GrainId Grain(int number, string type = Senders.Stored) => GrainId.Create(type, $"{number}");
