@@ -153,6 +153,7 @@ internal sealed class GroupMember(TestNetwork network, RaftPeer self, IReadOnlyL
         services.AddKeyedTransient<IGroupClient>(KeyedService.AnyKey, (_, _) => Client);
         services.AddSingleton<IGrainStorageSerializer, OrleansGrainStorageSerializer>();
         services.AddSingleton<OperationRunner>();
+        services.AddSingleton<ValueRecorder>();
         services.AddSingleton(typeof(StateSerializer<>));
         services.AddSingleton<IReplicationGroup>(provider => new ReplicationGroup(ReplicationGroups.Default, provider));
         services.AsSilo()
@@ -160,7 +161,11 @@ internal sealed class GroupMember(TestNetwork network, RaftPeer self, IReadOnlyL
             .AddRaftGrainStorage(TestGroup.Deletes, storage => storage.DeleteStateOnClear = true)
             .AddRaftGrainStorage(ProviderConstants.DEFAULT_PUBSUB_PROVIDER_NAME);
         ShutdownLimit.AddTo(services);
-        return services.BuildServiceProvider();
+        var built = services.BuildServiceProvider();
+
+        // A host creates the recorder at its start. Without one, transactions would depend on the hosts of other tests.
+        built.GetRequiredService<ValueRecorder>();
+        return built;
     }
 
     private static ShutdownLimit NoLimit() => new(Options.Create(new RaftReplicationOptions()), TimeProvider.System);
