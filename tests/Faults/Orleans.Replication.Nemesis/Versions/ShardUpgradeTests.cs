@@ -51,6 +51,7 @@ public sealed class ShardUpgradeTests(ITestOutputHelper output)
         await RestartAllAsync(cluster, ShardedSilos.CurrentBuild);
         Assert.Equal((ClusterVersions.Oldest, ClusterVersions.Newest), await ReadVersionAsync(cluster, first));
         Assert.Empty(await writes.FindLostAsync(cluster.Silos, Cancelled));
+        cluster.IsDone = true;
     }
 
     private static ShardedSilos Create(EarlierBuild founder) => new(Shards)
