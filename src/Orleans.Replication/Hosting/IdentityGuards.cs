@@ -30,7 +30,7 @@ internal sealed class IdentityGuards(
         services.AddSingleton<IdentityKeeper>();
         services.AddSingleton<IncarnationRequests>();
         services.AddSingleton<RivalWatch>();
-        services.AddSingleton<SiloRemoval>().AddSingleton<ShardDrain>().AddSingleton<Departure>();
+        services.AddSingleton<SiloRemoval>().AddSingleton<ShardDrain>().AddSingleton<Departure>().AddSingleton<FreedVote>();
         services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(provider => provider.GetRequiredService<Departure>());
         services.AddSingleton<RemovalWatch>();
         services.AddSingleton<SiloLifetime>().AddSingleton<DisposableSilo>().AddSingleton<SetAsideWatch>();

@@ -21,7 +21,7 @@ internal readonly record struct RemovalOptions(bool AcceptsLoss, bool AtOnce, bo
 /// step can be repeated, so another call continues an interrupted one.
 /// </summary>
 internal sealed partial class SiloRemoval(
-    IReplicationHost host, ShardDrain drain, Departure departure, ISiloTransport transport, KnownSets sets,
+    IReplicationHost host, ShardDrain drain, Departure departure, FreedVote vote, ISiloTransport transport, KnownSets sets,
     IOptions<RaftReplicationOptions> options, [SiloClock] TimeProvider time, ILoggerFactory loggers)
 {
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(200);
@@ -81,6 +81,10 @@ internal sealed partial class SiloRemoval(
             await LeaveAsync(silo, groups, cancellationToken).ConfigureAwait(false);
         if (!hasSaved)
             LogWithoutSaves(silo);
+
+        // A silo that has removed itself hears no more from its groups.
+        if (wasMember && silo != host.PeerId)
+            await Task.WhenAll(groups.Select(one => vote.WaitAsync(one, silo, cancellationToken))).ConfigureAwait(false);
         return !wasMember ? RemovalOutcome.NotAMember : hasSaved ? RemovalOutcome.Removed : RemovalOutcome.RemovedWithoutSaves;
     }
 

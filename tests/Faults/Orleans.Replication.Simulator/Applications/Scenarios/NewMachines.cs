@@ -56,6 +56,24 @@ internal static class NewMachines
         sim.Require(await silo.FindAlarmAsync("ready") is null, "A later failure has made the silo unready.");
     }
 
+    /// <summary>An orchestrator takes its next step when the removal returns. With two voters, one more loss would end the cluster.</summary>
+    /// <remarks>It has no shards. Those of a lost silo must be copied first, which readiness and <c>can-stop</c> await.</remarks>
+    [Scenario]
+    public static async Task After_a_removal_the_cluster_survives_the_next_loss_at_once(Simulation sim)
+    {
+        var world = new ApplicationWorld(sim, Settings.Default(sim) with { Silos = 4 }, [Kind.Named("stored"), Kind.Named("replicated")]);
+        await world.StartAsync();
+        var spare = await FindLearnerAsync(world);
+        var voters = world.Deployment.Silos.Where(silo => silo != spare).ToList();
+        await voters[0].StopAsync();
+
+        await world.Terminal.RequireAsync($"members remove {voters[0].PeerId}");
+        voters[1].Machine.Kill();
+
+        await world.Deployment.WaitForAsync([voters[2], spare], "ready");
+        await world.Users.CheckAsync(wakesAll: true);
+    }
+
     [Scenario]
     public static async Task A_shard_beyond_repair_keeps_no_silo_unready(Simulation sim)
     {
