@@ -8,7 +8,7 @@ using static Orleans.Replication.Simulator.Breaks;
 
 namespace Orleans.Replication.Simulator;
 
-/// <summary>One break for each condition of a handover of votes (SAFETY 39), and one for the removal that follows it.</summary>
+/// <summary>One break for each condition of a handover of votes (SAFETY 39), and for the removal of a silo.</summary>
 internal static class RolloutBreaks
 {
     private const string World = "orchestrator";
@@ -30,6 +30,8 @@ internal static class RolloutBreaks
         },
         new("rollout: an own removal counts before its commit", typeof(Roster), nameof(Roster.IsRemovalCommitted), nameof(True),
             "LeavingVoters.A_learner_reports_its_own_removal_only_after_the_commit"),
+        new("rollout: a removal returns before the promotion", typeof(FreedVote), nameof(FreedVote.WaitAsync), nameof(Done),
+            $"{nameof(NewMachines)}.{nameof(NewMachines.After_a_removal_the_cluster_survives_the_next_loss_at_once)}"),
     ];
 
     private static bool DemoteFirst(MembershipFacts facts, out MembershipStep? __result)
