@@ -32,13 +32,19 @@ public sealed class QueryPropertyTests
 
     [Fact]
     [Trait("Takes", "long")]
-    public Task Each_query_agrees_with_LINQ_on_a_group_on_shards_and_in_memory() => CheckAsync(seeds: 20);
+    public Task Each_query_agrees_with_LINQ_on_a_group_on_shards_and_in_memory() => CheckAsync(first: 1, seeds: 20);
 
-    [Fact]
+    /// <summary>It runs in parts, because the runner takes ten minutes without a result for a hang.</summary>
+    [Theory]
+    [InlineData(1)]
+    [InlineData(61)]
+    [InlineData(121)]
+    [InlineData(181)]
+    [InlineData(241)]
     [Trait("Takes", "longest")]
-    public Task That_holds_for_300_seeds() => CheckAsync(seeds: 300);
+    public Task That_holds_for_300_seeds(int first) => CheckAsync(first, seeds: 60);
 
-    private static async Task CheckAsync(int seeds)
+    private static async Task CheckAsync(int first, int seeds)
     {
         await using var cluster = Build();
         await cluster.DeployAsync();
@@ -50,7 +56,7 @@ public sealed class QueryPropertyTests
             await kind.WaitUntilReadyAsync(silo, SpecimenGrain.Replicated);
         }
 
-        for (var seed = 1; seed <= seeds; seed++)
+        for (var seed = first; seed < first + seeds; seed++)
         {
             var random = new Random(seed);
             await Task.WhenAll(Enumerable.Range(0, 6).Select(_ => DrawGrain(random)).Distinct().ToList()
