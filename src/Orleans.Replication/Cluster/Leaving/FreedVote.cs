@@ -1,5 +1,6 @@
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
+using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Cluster.Sites;
 using Orleans.Replication.Model;
 using Orleans.Replication.Raft;
@@ -11,9 +12,9 @@ namespace Orleans.Replication.Cluster.Leaving;
 /// voters remain of three, and one more lost disk would cost the group its majority.
 /// </summary>
 internal sealed class FreedVote(
-    IReplicationHost host, ISiloTransport transport, SiteTable sites, IOptions<RaftReplicationOptions> options, [SiloClock] TimeProvider time)
+    ISiloTransport transport, SiteTable sites, IOptions<RaftReplicationOptions> options, [SiloClock] TimeProvider time)
 {
-    /// <summary>The leader checks once in each election timeout. A learner that still copies data needs longer, and is not awaited.</summary>
+    /// <summary>The leader checks once in each election timeout. A learner that still copies data may need hours, so the wait ends.</summary>
     private const int MaxChecks = 4;
 
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(50);
@@ -35,7 +36,6 @@ internal sealed class FreedVote(
         return options.Value.AutoAdmit && voters < options.Value.MaxVoters && members.Exists(IsSpare);
     }
 
-    private bool IsSpare(RaftMember member) => member.Role == RaftMemberRole.Learner
-        && !sites.Current.Standbys.Contains(member.Id)
-        && (member.Id == host.PeerId || transport.IsConnected(member.Id));
+    private bool IsSpare(RaftMember member) =>
+        member.Role == RaftMemberRole.Learner && !sites.Current.Standbys.Contains(member.Id) && transport.Reaches(member.Id);
 }

@@ -30,7 +30,7 @@ internal sealed partial class ShardDrain(
             for (var goodAt = time.GetTimestamp(); ; await Task.Delay(Interval, time, cancellationToken).ConfigureAwait(false))
             {
                 var cluster = await balancer.DescribeAsync(isPatient: true, cancellationToken).ConfigureAwait(false);
-                var isRunning = !how.AtOnce && (cluster.Silos.Contains(silo) || IsConnected(silo));
+                var isRunning = !how.AtOnce && (cluster.Silos.Contains(silo) || transport.Reaches(silo));
                 var shards = await FindShardsAsync(silo, cluster, cancellationToken).ConfigureAwait(false);
 
                 // A silo that is down cannot pass its data on. Its replicas are replaced after its removal.
@@ -69,8 +69,6 @@ internal sealed partial class ShardDrain(
         var voters = shard.Members.Where(member => member.Role == nameof(RaftMemberRole.Voter)).Select(member => member.PeerId).ToList();
         return voters.Count(voter => voter != silo && cluster.Silos.Contains(voter)) > voters.Count / 2;
     }
-
-    private bool IsConnected(string silo) => silo == host.PeerId || transport.IsConnected(silo);
 
     /// <summary>
     /// Finds the shards that may count on a silo. A replica that moves is no longer in the map, and only a leader knows the

@@ -73,7 +73,7 @@ internal sealed partial class SiloRemoval(
         var groups = name == ReplicationGroups.Default
             ? await PrepareAsync(group, silo, how, cancellationToken).ConfigureAwait(false)
             : [group];
-        var mayHaveGrains = name == ReplicationGroups.Default && wasMember && IsConnected(silo);
+        var mayHaveGrains = name == ReplicationGroups.Default && wasMember && transport.Reaches(silo);
         var hasSaved = !mayHaveGrains;
         if (mayHaveGrains && !how.AtOnce)
             hasSaved = await DepartAndLeaveAsync(silo, groups, how, caller, cancellationToken).ConfigureAwait(false);
@@ -179,13 +179,11 @@ internal sealed partial class SiloRemoval(
         }
     }
 
-    private bool IsConnected(string silo) => silo == host.PeerId || transport.IsConnected(silo);
-
     /// <summary>Each group checks this again. Checking first avoids a silo that is removed from only some groups.</summary>
     private void RequireMajorityWithout(string silo, RaftGroupStatus group)
     {
         var voters = group.Members.Where(member => member.Role == RaftMemberRole.Voter).Select(member => member.Id).ToList();
-        if (!voters.Remove(silo) || voters.Count(IsConnected) > voters.Count / 2)
+        if (!voters.Remove(silo) || voters.Count(transport.Reaches) > voters.Count / 2)
             return;
         throw voters.Count == 0
             ? new MembershipChangeException(
@@ -193,7 +191,7 @@ internal sealed partial class SiloRemoval(
             : new MembershipChangeException(
                 MembershipChangeRefusal.NoMajority,
                 $"Of the {voters.Count} voters that group '{group.Name}' would have, "
-                + $"{string.Join(", ", voters.Where(voter => !IsConnected(voter)))} cannot be reached. The others are not a majority.");
+                + $"{string.Join(", ", voters.Where(voter => !transport.Reaches(voter)))} cannot be reached. The others are not a majority.");
     }
 
     [LoggerMessage(Level = LogLevel.Warning, Message =

@@ -5,6 +5,9 @@ namespace Orleans.Replication.Cluster.Messages;
 /// <summary>Sends the questions of this silo to the administration service of another member.</summary>
 internal static class SiloRequests
 {
+    /// <summary>True for this silo itself, and for a silo with a connection to it.</summary>
+    public static bool Reaches(this ISiloTransport transport, string silo) => silo == transport.PeerId || transport.IsConnected(silo);
+
     /// <returns>The answer; a failure if there was none.</returns>
     public static async Task<AdminResponse> AskSiloAsync(
         this ISiloTransport transport, string silo, AdminRequest request, RequestTimeouts<string> timeouts,

@@ -234,7 +234,7 @@ internal sealed partial class ShardBalancer(
 
         // While nothing changes, ask the silos less often. A connection counts as an answer in between.
         if (_settled is var (at, index) && index == status.AppliedIndex && time.GetElapsedTime(at) < Patience
-            && members.All(member => IsConnected(member.Id)))
+            && members.All(member => transport.Reaches(member.Id)))
         {
             foreach (var member in members)
                 _answeredAt[member.Id] = time.GetTimestamp();
@@ -275,8 +275,6 @@ internal sealed partial class ShardBalancer(
     }
 
     private bool IsStandby(string silo) => sites.Current.Standbys.Contains(silo);
-
-    private bool IsConnected(string silo) => silo == host.PeerId || transport.IsConnected(silo);
 
     private SiloPresence PresenceOf(RaftGroup group, string silo)
     {
