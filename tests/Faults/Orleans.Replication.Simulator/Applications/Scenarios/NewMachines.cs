@@ -61,10 +61,7 @@ internal static class NewMachines
     [Scenario]
     public static async Task After_a_removal_the_cluster_survives_the_next_loss_at_once(Simulation sim)
     {
-        var world = new ApplicationWorld(sim, Settings.Default(sim) with { Silos = 4 }, [Kind.Named("stored"), Kind.Named("replicated")]);
-        await world.StartAsync();
-        var spare = await FindLearnerAsync(world);
-        var voters = world.Deployment.Silos.Where(silo => silo != spare).ToList();
+        var (world, voters, spare) = await StartWithSpareAsync(sim);
         await voters[0].StopAsync();
 
         await world.Terminal.RequireAsync($"members remove {voters[0].PeerId}");
@@ -72,6 +69,30 @@ internal static class NewMachines
 
         await world.Deployment.WaitForAsync([voters[2], spare], "ready");
         await world.Users.CheckAsync(wakesAll: true);
+    }
+
+    [Scenario]
+    public static async Task A_spare_with_a_hanging_disk_delays_a_removal_by_four_election_timeouts(Simulation sim)
+    {
+        var (_, voters, spare) = await StartWithSpareAsync(sim);
+        await voters[0].StopAsync();
+        spare.Machine.Disk.FlushTime = Seconds(60);
+
+        // At first, the spare still counts as up to date.
+        await sim.Delay(Seconds(15));
+        var began = sim.Now;
+
+        var timeout = await voters[1].CallAsync(async services =>
+        {
+            var group = services.GetRequiredService<IReplicationHost>().GetGroup(ReplicationGroups.Default);
+            await group.RemoveAsync(voters[0].PeerId);
+            return group.Settings.MaxElectionTimeout;
+        });
+
+        var waited = sim.Now - began;
+
+        // The clock of a silo drifts.
+        sim.Require(waited > 3 * timeout && waited < 6 * timeout, $"The removal has taken {waited}.");
     }
 
     [Scenario]
@@ -106,6 +127,14 @@ internal static class NewMachines
 
         await world.Deployment.WaitForAsync(world.Deployment.Silos, "ready", "shards");
         await world.Users.CheckAsync(wakesAll: true);
+    }
+
+    private static async Task<(ApplicationWorld World, List<Node> Voters, Node Spare)> StartWithSpareAsync(Simulation sim)
+    {
+        var world = new ApplicationWorld(sim, Settings.Default(sim) with { Silos = 4 }, [Kind.Named("stored"), Kind.Named("replicated")]);
+        await world.StartAsync();
+        var spare = await FindLearnerAsync(world);
+        return (world, [.. world.Deployment.Silos.Where(silo => silo != spare)], spare);
     }
 
     private static async Task<Node> FindLearnerAsync(ApplicationWorld world)
