@@ -73,6 +73,8 @@ internal static class CallsAtStops
 
         await RequireCallAsync(silos[0], "left", Seconds(10));
 
+        // A call through the stopping silo would succeed too, because that silo waits for the calls that it has forwarded.
+        sim.Require(stop.IsCompleted, "The stopping silo has waited for the call.");
         await stop;
     }
 
