@@ -97,7 +97,7 @@ internal static class Breaks
             nameof(Nothing),
             World: "LeavingVoters.The_others_elect_when_the_leader_is_lost_during_the_change.RemovalBeforeAWrite"),
         new("slow voters get no more time", typeof(VoteRound), nameof(VoteRound.IsWon), nameof(IsDecided),
-            World: "Failover.A_candidate_that_is_always_refused_by_one_voter_waits_for_several_slow_ones"),
+            World: "Failover.A_candidate_that_is_always_refused_by_one_voter_waits_for_several_slow_ones.BeyondFirstWait"),
         new("queues have no limit", typeof(QueueSpace), nameof(QueueSpace.TryTake), nameof(TakeAlways)) { Rule = Rules.Bounded },
         new("queues free no space", typeof(PendingCommand), nameof(PendingCommand.LetGo), nameof(Nothing)) { Rule = Rules.Bounded },
         new("no snapshot is taken", typeof(SnapshotTaker), nameof(SnapshotTaker.OnApplied), nameof(Nothing)) { Rule = Rules.Bounded },

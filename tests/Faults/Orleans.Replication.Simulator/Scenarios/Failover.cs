@@ -5,6 +5,13 @@ namespace Orleans.Replication.Simulator.Scenarios;
 /// <summary>The loss of a leader in a fast world.</summary>
 internal static class Failover
 {
+    /// <summary>A candidate's first wait allows for the flushes of its voters, up to a limit. Beyond it, the wait must grow with each term.</summary>
+    internal enum Flush
+    {
+        WithinFirstWait,
+        BeyondFirstWait,
+    }
+
     /// <summary>The leader must store the epoch of the restarted member before it takes that member's commands.</summary>
     [Scenario]
     public static async Task A_leader_whose_disk_hangs_before_any_entry_is_replaced(Simulation sim)
@@ -107,15 +114,16 @@ internal static class Failover
     /// for removed. A leader of 0.5.0 can leave a member like that.
     /// </summary>
     [Scenario]
-    public static async Task A_candidate_that_is_always_refused_by_one_voter_waits_for_several_slow_ones(Simulation sim)
+    public static async Task A_candidate_that_is_always_refused_by_one_voter_waits_for_several_slow_ones(Simulation sim, Flush flush)
     {
+        var flushTime = Seconds(flush == Flush.WithinFirstWait ? 2 : 8);
         var cluster = await Cluster.StartAsync(sim, new() { Voters = 5 });
         await cluster.RequireWriteAsync([cluster.Leader], Seconds(5));
         await sim.Delay(Seconds(1));
         var (leader, fast, slow) = (cluster.Leader, cluster.Followers[0], cluster.Followers.Skip(1).ToList());
         foreach (var voter in slow)
         {
-            voter.Machine.Disk.FlushTime = Seconds(2);
+            voter.Machine.Disk.FlushTime = flushTime;
             sim.Network[leader.Machine, voter.Machine].Fault = LinkFault.Cut;
         }
 
@@ -127,7 +135,7 @@ internal static class Failover
         foreach (var link in sim.Network.LinksOf(leader.Machine))
             link.Fault = LinkFault.Cut;
         leader.Machine.Kill();
-        await cluster.RequireWriteAsync([.. slow], Seconds(200));
+        await cluster.RequireWriteAsync([.. slow], 100 * flushTime);
     }
 
     [Scenario]
