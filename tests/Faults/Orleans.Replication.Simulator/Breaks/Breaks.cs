@@ -8,6 +8,8 @@ using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Providers.Clustering.Membership;
+using Orleans.Replication.Providers.Storage.IdleStreams;
+using Orleans.Replication.Providers.Storage.Migrations;
 using Orleans.Replication.Raft.Adapter;
 using Orleans.Replication.Raft.Engine;
 using Orleans.Replication.Raft.Log;
@@ -98,6 +100,10 @@ internal static class Breaks
             World: "LeavingVoters.The_others_elect_when_the_leader_is_lost_during_the_change.RemovalBeforeAWrite"),
         new("slow voters get no more time", typeof(VoteRound), nameof(VoteRound.IsWon), nameof(IsDecided),
             World: "Failover.A_candidate_that_is_always_refused_by_one_voter_waits_for_several_slow_ones.BeyondFirstWait"),
+        new("streams keep the registrations of former agents", typeof(Registrations), nameof(Registrations.CanUnregister), nameof(False),
+            World: "StreamsLeftovers.A_record_with_the_agents_of_two_running_silos_is_removed"),
+        new("streams lose a registration that was renewed", typeof(MigrationSteps), nameof(MigrationSteps.HasVersionAsync), nameof(TrueTask),
+            World: "StreamsLeftovers.An_agent_that_registers_again_beside_a_former_one_keeps_its_registration"),
         new("queues have no limit", typeof(QueueSpace), nameof(QueueSpace.TryTake), nameof(TakeAlways)) { Rule = Rules.Bounded },
         new("queues free no space", typeof(PendingCommand), nameof(PendingCommand.LetGo), nameof(Nothing)) { Rule = Rules.Bounded },
         new("no snapshot is taken", typeof(SnapshotTaker), nameof(SnapshotTaker.OnApplied), nameof(Nothing)) { Rule = Rules.Bounded },
@@ -154,6 +160,8 @@ internal static class Breaks
 
     private static bool IsDecided(VoteRound __instance, out bool __result) =>
         Return(__instance.Decided.IsCompleted, out __result);
+
+    private static bool TrueTask(out Task<bool> __result) => Return(Task.FromResult(true), out __result);
 
     private static bool FalseTask(out Task<bool> __result) => Return(Task.FromResult(false), out __result);
 

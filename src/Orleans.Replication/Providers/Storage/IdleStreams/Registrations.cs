@@ -16,6 +16,9 @@ internal sealed class Registrations(
     /// <summary>False while a silo of an earlier release might get the call that removes a record.</summary>
     public bool CanRemove => Active.All(silo => RegistryRemoval.IsAnswered.MayBeMadeBy(silo, manifests));
 
+    /// <summary>Like <see cref="CanRemove"/>, for the call that removes one registration.</summary>
+    public bool CanUnregister => Active.All(silo => RegistryRemoval.IsUnregisterAnswered.MayBeMadeBy(silo, manifests));
+
     private IEnumerable<SiloAddress> Active => membership.CurrentSnapshot.Members.Values
         .Where(one => one.Status == SiloStatus.Active).Select(one => one.SiloAddress);
 

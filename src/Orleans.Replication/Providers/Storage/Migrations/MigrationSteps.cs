@@ -119,6 +119,9 @@ internal sealed class MigrationSteps(StateRecords records, StateMoves moves, Old
         return row is not null;
     }
 
+    public async Task<bool> HasVersionAsync(StateId state, long version) =>
+        (await records.FindAsync(state.Grain, state.Name, CancellationToken.None).ConfigureAwait(false))?.Version == version;
+
     /// <inheritdoc cref="StateMoves.NeedsTombstoneAsync(StateId, CancellationToken)"/>
     public Task<bool> NeedsTombstoneAsync(StateId state, CancellationToken cancellationToken) =>
         moves.NeedsTombstoneAsync(state, cancellationToken);

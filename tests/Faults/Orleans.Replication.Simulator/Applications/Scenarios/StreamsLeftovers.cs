@@ -49,6 +49,45 @@ internal static class StreamsLeftovers
     }
 
     [Scenario]
+    public static async Task A_record_with_the_agents_of_two_running_silos_is_removed(Simulation sim)
+    {
+        var app = await StartAsync(sim, silos: 3, FailDepartures);
+        foreach (var silo in app.Cluster.Silos.Take(2))
+        {
+            await MoveQueuesAsync(app, silo);
+            await RequireRecordsAsync(app, 0);
+        }
+    }
+
+    [Scenario]
+    public static async Task An_agent_that_registers_again_beside_a_former_one_keeps_its_registration(Simulation sim)
+    {
+        var (held, isOpen) = (0, false);
+        var app = await StartAsync(sim, silos: 3, silo => FailDepartures(silo.AddOutgoingGrainCallFilter(async call =>
+        {
+            for (held += call.MethodName == "Unregister" ? 1 : 0; call.MethodName == "Unregister" && !isOpen;)
+                await Task.Delay(Ms(50));
+            await call.Invoke();
+        })));
+
+        // A restarted silo does not always get a queue.
+        for (var round = 0; held == 0; round++, await sim.Delay(Seconds(20)))
+        {
+            sim.Require(round < 10, "No registration is being removed.");
+            await MoveQueuesAsync(app, app.Cluster.Silos[round % 2]);
+        }
+
+        await app.PublishAsync("users", 1);
+        await sim.Delay(Seconds(1));
+        isOpen = true;
+        await sim.Delay(Seconds(1));
+
+        await app.SubscribeAsync("rareinbox", "users");
+        await app.PublishAsync("users", 2);
+        await app.RequireAsync("rareinbox", [2], seconds: 3);
+    }
+
+    [Scenario]
     public static async Task The_streams_of_another_provider_leave_no_record(Simulation sim)
     {
         var app = await StartAsync(sim, silos: 1, silo => silo.AddMemoryStreams(OtherProvider, streams =>
@@ -153,6 +192,20 @@ internal static class StreamsLeftovers
 
         static bool IsOfOurStreams(StoredRecord record) =>
             Inboxes.Keys.Any(key => record.Key.Contains($"/{key}", StringComparison.Ordinal));
+    }
+
+    /// <summary>An agent that gives up its queue may fail to leave its streams, for example while the group is busy.</summary>
+    private static void FailDepartures(ISiloBuilder silo) => silo.AddOutgoingGrainCallFilter(call =>
+        call.MethodName == "UnregisterProducer" ? Task.FromException(new TimeoutException()) : call.Invoke());
+
+    /// <summary>Restarts a silo. Events keep the registrations of the other silos alive, until its queues have returned to it.</summary>
+    private static async Task MoveQueuesAsync(Inboxes app, Node silo)
+    {
+        await silo.StopAsync();
+        var starting = silo.StartAsync();
+        for (var i = 0; i < 10 || !starting.IsCompleted; i++, await silo.Sim.Delay(Ms(500)))
+            await app.PublishAsync("users", 0);
+        await starting;
     }
 
     private static Settings Defaults(Simulation sim) => Settings.Default(sim) with { StreamsIdleAfter = Seconds(5) };
