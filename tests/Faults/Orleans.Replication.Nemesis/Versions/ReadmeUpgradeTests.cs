@@ -188,10 +188,11 @@ public sealed class ReadmeUpgradeTests(ITestOutputHelper output) : IAsyncDisposa
 
         private void Note(string line)
         {
-            if (JsonSerializer.Deserialize<string>(line) is { } error)
-                Errors.Enqueue($"{name}: {error}");
-            else
+            // A kill can cut off the text of an error. An exception on this thread would end all drills.
+            if (line == "null")
                 Interlocked.Increment(ref _answered);
+            else
+                Errors.Enqueue($"{name}: {(line.EndsWith('"') ? JsonSerializer.Deserialize<string>(line) : line)}");
         }
     }
 }
