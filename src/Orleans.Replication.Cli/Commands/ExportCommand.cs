@@ -29,23 +29,9 @@ internal sealed class ExportCommand : ReadingCommand
             throw new ArgumentException($"'{path}' already exists. Choose another name: an export never replaces a file.");
         if (!Directory.Exists(Path.GetDirectoryName(path)))
             throw new ArgumentException($"The folder '{Path.GetDirectoryName(path)}' does not exist.");
-        var unfinished = $"{path}.{Environment.ProcessId}.unfinished";
-        long entries;
-        try
-        {
-            var file = DataFiles.CreatePrivate(unfinished);
-            await using (file.ConfigureAwait(false))
-            {
-                entries = await WriteAsync(source, arguments, file, showsBar: true).ConfigureAwait(false);
-                DiskFlush.File(file);
-            }
-
-            DurableFile.Publish(unfinished, path);
-        }
-        finally
-        {
-            HeldFiles.Delete(unfinished);
-        }
+        var entries = 0L;
+        await WholeFile.WriteAsync(path, async file => entries = await WriteAsync(source, arguments, file, showsBar: true).ConfigureAwait(false))
+            .ConfigureAwait(false);
 
         var bytes = new FileInfo(path).Length;
         report.Write(new { File = path, Entries = entries, Bytes = bytes }, people => people.Line(

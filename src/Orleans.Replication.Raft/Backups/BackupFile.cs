@@ -34,25 +34,9 @@ internal static class BackupFile
     {
         if (File.Exists(path))
             throw new RaftStorageException($"'{path}' exists already, and a backup does not replace files. Choose another name.");
-        var unfinished = BeginUnfinished(path);
-        try
-        {
-            T info;
-            var file = PrivateFile.Create(unfinished, BufferBytes, FileOptions.Asynchronous);
-            await using (file.ConfigureAwait(false))
-            {
-                info = await write(file).ConfigureAwait(false);
-                DiskFlush.File(file);
-            }
-
-            DurableFile.Publish(unfinished, path);
-            return info;
-        }
-        catch
-        {
-            HeldFiles.Delete(unfinished);
-            throw;
-        }
+        T info = default!;
+        await WholeFile.WriteAsync(path, async file => info = await write(file).ConfigureAwait(false)).ConfigureAwait(false);
+        return info;
     }
 
     /// <summary>Writes a backup to a new file, and verifies it. The file gets its name only if it is intact and on disk.</summary>
@@ -60,26 +44,13 @@ internal static class BackupFile
         string path, Func<Stream, Task> write, CancellationToken cancellationToken,
             Action<RaftVerification, string>? inspect = null)
     {
-        var unfinished = BeginUnfinished(path);
-        try
+        RaftVerification verified = null!;
+        await WholeFile.WriteAsync(path, write, async unfinished =>
         {
-            var file = PrivateFile.Create(unfinished, BufferBytes, FileOptions.Asynchronous);
-            await using (file.ConfigureAwait(false))
-            {
-                await write(file).ConfigureAwait(false);
-                DiskFlush.File(file);
-            }
-
-            var verified = await VerifyAsync(
-                unfinished, Path.GetDirectoryName(unfinished), inspect, cancellationToken).ConfigureAwait(false);
-            if (verified.IsWhole)
-                DurableFile.Publish(unfinished, path);
-            return verified;
-        }
-        finally
-        {
-            HeldFiles.Delete(unfinished);
-        }
+            verified = await VerifyAsync(unfinished, Path.GetDirectoryName(unfinished), inspect, cancellationToken).ConfigureAwait(false);
+            return verified.IsWhole;
+        }).ConfigureAwait(false);
+        return verified;
     }
 
     /// <summary>Like <see cref="BackupArchive.VerifyAsync"/>, for a file.</summary>
@@ -137,37 +108,6 @@ internal static class BackupFile
 
         return new Unpacked(
             verification with { Problems = problems, Records = state.Records, Sessions = state.Sessions, AppliedIndex = state.Position.Index }, reader.Digest);
-    }
-
-    /// <summary>
-    /// Returns a name for the bytes of a backup until they are complete. It is unique, so that no run publishes the file of
-    /// another one. Deletes the files of runs that were killed.
-    /// </summary>
-    private static string BeginUnfinished(string path)
-    {
-        const string Ending = ".unfinished";
-        const int UniqueChars = 8;
-
-        var file = new FileInfo(path);
-        var unfinished = file.Directory!.EnumerateFiles($"*{Ending}", new EnumerationOptions());
-        foreach (var left in unfinished.Where(IsOfSameBackup).ToList())
-        {
-            try
-            {
-                File.OpenHandle(left.FullName, FileMode.Open, FileAccess.Write, FileShare.None, FileOptions.DeleteOnClose)
-                    .Dispose();
-            }
-            catch (Exception error) when (error is IOException or UnauthorizedAccessException)
-            {
-                // A run still uses it.
-            }
-        }
-
-        return $"{file.FullName}.{Guid.NewGuid().ToString("N")[^UniqueChars..]}{Ending}";
-
-        bool IsOfSameBackup(FileInfo other) => other.Name.StartsWith(file.Name + ".", StringComparison.Ordinal)
-            && other.Name[file.Name.Length..^Ending.Length] is var unique
-            && (unique.Length == 0 || (unique.Length == 1 + UniqueChars && unique[1..].All(char.IsAsciiHexDigitLower)));
     }
 }
 

@@ -33,7 +33,7 @@ public sealed class BackupFileTests : IDisposable
 
         await WriteAsync(1, Task.FromResult(true));
 
-        Assert.Equal(["night", "night.backup.unfinished"], _folder.GetFiles().Select(file => file.Name).Order());
+        Assert.Equal(["night", "night.backup.unfinished", "night.unfinished"], _folder.GetFiles().Select(file => file.Name).Order());
     }
 
     private Task<bool> WriteAsync(byte content, Task<bool> mayEnd) => BackupFile.WriteAsync(Night, file =>

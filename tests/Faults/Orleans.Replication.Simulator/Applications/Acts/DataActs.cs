@@ -39,7 +39,7 @@ internal sealed class DataActs(ApplicationWorld world)
         var file = _terminal.NewFile();
 
         // A killed command may have finished its file.
-        var contents = await _users.CopyAsync(() => _terminal.RequireAsync($"backup {file}", "exists"));
+        var contents = await _users.CopyAsync(() => _terminal.RequireAsync($"backup {file}", Terminal.FileExists));
         _backups.Add(new(file, contents, world.Settings, _users.Version));
         return _backups[^1];
     }
@@ -94,7 +94,7 @@ internal sealed class DataActs(ApplicationWorld world)
         {
             var (file, from) = (_terminal.NewFile(), backup is null ? "" : $"--from {backup.File}");
             var live = await _users.CopyAsync(
-                () => _terminal.RequireAsync($"export {file} --type {row.Kind.Type} --prefix {row.Grain.Key} {from}", "exists"));
+                () => _terminal.RequireAsync($"export {file} --type {row.Kind.Type} --prefix {row.Grain.Key} {from}", Terminal.FileExists));
             await _users.PauseAsync();
             _users.Start();
             await _sim.Delay(Ms(100));

@@ -19,6 +19,9 @@ internal sealed record Reply(int ExitCode, string Output, string Errors)
 /// <summary>The operator's machine. It runs the real commands of <c>orleans-replication</c>, one at a time.</summary>
 internal sealed class Terminal(Deployment deployment, string id = "T") : Peer(deployment.Sim, deployment.Sim.AddMachine(id))
 {
+    /// <summary>The refusal of a command whose file is complete, because a killed run has finished it.</summary>
+    public const string FileExists = "never replaces a file";
+
     private const int Killed = 137;
 
     private int _files;

@@ -35,7 +35,7 @@ internal sealed class PointActs(ApplicationWorld world, DataActs data, PointStor
             var cut = store.Files[name].Cut;
             var history = $"--history {cut.Groups[0].Incarnation}";
             await world.Terminal.RequireAsync(
-                $"merge {store.Folder} {file} --until {PointFolder.Show(cut.Created)} {history}", "exists");
+                $"merge {store.Folder} {file} --until {PointFolder.Show(cut.Created)} {history}", Terminal.FileExists);
             await _pinned.CheckAsync(file, cut);
         });
         return new(file, contents, world.Settings, world.Users.Version);

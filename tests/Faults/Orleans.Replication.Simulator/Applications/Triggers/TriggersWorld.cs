@@ -143,7 +143,7 @@ internal sealed class TriggersWorld(SenderCluster cluster)
         var file = cluster.Terminal.NewFile();
         var letter = await cluster.PostAsync(grain, refusal: Misbehaviour.Throws);
         if (cluster.Committed.Contains(letter))
-            await cluster.Terminal.RequireAsync($"export {file} --type {grain.Type} --prefix {grain.Key}", "exists");
+            await cluster.Terminal.RequireAsync($"export {file} --type {grain.Type} --prefix {grain.Key}", Terminal.FileExists);
         cluster.Mailbox.Refused.Remove(letter);
         if (!cluster.Committed.Contains(letter))
             return;
@@ -197,7 +197,7 @@ internal sealed class TriggersWorld(SenderCluster cluster)
     {
         var file = cluster.Terminal.NewFile();
         var letter = await cluster.PostAsync(NewDormant(), refusal: Misbehaviour.ChangesNothing);
-        await cluster.Terminal.RequireAsync($"backup {file}", "exists");
+        await cluster.Terminal.RequireAsync($"backup {file}", Terminal.FileExists);
         cluster.Mailbox.Refused.Remove(letter);
         await cluster.RequireDeliveredAsync();
         cluster.Mailbox.Received.Remove(letter);
