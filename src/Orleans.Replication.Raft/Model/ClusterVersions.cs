@@ -16,7 +16,7 @@ internal static class ClusterVersions
     public const int Oldest = 8;
 
     /// <summary>The newest version that this software speaks.</summary>
-    public const int Newest = 9;
+    public const int Newest = 10;
 
     /// <summary>Reads a version from a message. Software of version 2 leaves the field empty.</summary>
     public static int Of(uint field) => (int)Math.Clamp(field, Unstated, int.MaxValue);
