@@ -66,7 +66,7 @@ internal sealed class ClaimSource(IServiceProvider services) : SiloProperties, I
         DevelopmentMode.AddTo(services);
         services.Insert(0, ServiceDescriptor.Singleton<IConfigureOptions<RaftReplicationOptions>>(
             provider => new ConfigureOptions<RaftReplicationOptions>(
-                options => options.RefuseBreakingChanges = !provider.GetRequiredService<DevelopmentMode>().IsActive)));
+                options => options.RefuseBreaksByDefault(!provider.GetRequiredService<DevelopmentMode>().IsActive))));
         services.AddSingleton<ClaimSource>();
         services.TryAddSingleton<IClaimSource>(provider => provider.GetRequiredService<ClaimSource>());
         services.AddSingleton<IGrainPropertiesProvider>(provider => provider.GetRequiredService<ClaimSource>());
@@ -80,6 +80,7 @@ internal sealed class ClaimSource(IServiceProvider services) : SiloProperties, I
         services.TryAddSingleton<IDeclaredContracts, DeclaredContracts>();
         services.AddSingleton<ITriggerIndexes, TriggerIndexes>();
         services.AddSingleton<TriggerNoting>();
+        services.AddSingleton<BreakPolicy>();
         services.AddSingleton<ContractNoting>();
         services.AddSingleton<FormerSilos>();
         services.AddSingleton<ContractCheck>();

@@ -32,5 +32,13 @@ public sealed partial record RaftReplicationOptions
             MaxVoters = Voters;
     }
 
+    /// <summary>Sets the default of <see cref="RefuseBreakingChanges"/>. That does not count for <see cref="IsAssigned"/>.</summary>
+    internal void RefuseBreaksByDefault(bool refuses)
+    {
+        var before = _assignments;
+        RefuseBreakingChanges = refuses;
+        _assignments = before;
+    }
+
     private protected override void OnAssigned(string option) => _assignments = _assignments.Add(option);
 }

@@ -31,6 +31,7 @@ internal sealed partial class CatalogCheck(
     IClaimSource claims,
     IOptions<RaftReplicationOptions> options,
     KnownSets sets,
+    BreakPolicy policy,
     [SiloClock] TimeProvider time,
     ILoggerFactory loggers,
     IServiceProvider services,
@@ -144,7 +145,7 @@ internal sealed partial class CatalogCheck(
             if (options.Value.CatalogChanges.Contains(conflict.Permit) || Data?.IsEmpty(catalog.Locate(entry)) == true
                 || !await _records.MayHaveAnyAsync(claim.Name, CancellationToken.None).ConfigureAwait(false))
                 continue;
-            if (options.Value.RefuseBreakingChanges)
+            if (await policy.RefusesAsync(CancellationToken.None).ConfigureAwait(false))
                 conflicts.Add(conflict);
             else if (_warned.TryAdd(claim.Name, true))
                 LogNewSerializer(conflict);

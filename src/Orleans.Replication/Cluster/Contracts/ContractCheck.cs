@@ -16,7 +16,7 @@ namespace Orleans.Replication.Cluster.Contracts;
 
 /// <summary>
 /// Decides when a silo compares its state contracts with those of the cluster, and when it notes them. Each state is judged once,
-/// before this build uses it. <see cref="RaftReplicationOptions.RefuseBreakingChanges"/> only decides what a break does.
+/// before this build uses it. The <see cref="BreakPolicy"/> only decides what a break does.
 /// </summary>
 /// <remarks>
 /// No code of the application may run early because of a contract. So a state with <see cref="JsonExtensions"/> is deferred: it
@@ -27,6 +27,7 @@ internal sealed partial class ContractCheck(
     IDeclaredContracts declared,
     ContractNoting noting,
     FormerSilos formerSilos,
+    BreakPolicy policy,
     IOptions<RaftReplicationOptions> options,
     [SiloClock] TimeProvider time,
     ILoggerFactory loggers) : IBuildGate
@@ -68,7 +69,7 @@ internal sealed partial class ContractCheck(
 
     private bool AreAllAdmitted => _wholeBuild.Task.IsCompleted;
 
-    private bool Refuses => options.Value.RefuseBreakingChanges;
+    private bool Refuses => policy.Refuses;
 
     private List<DeclaredContract> Admitted => [.. _admitted.Values.OrderBy(own => own.Hash)];
 
@@ -156,14 +157,15 @@ internal sealed partial class ContractCheck(
 
     private async Task RefuseAsync(IReadOnlyList<DeclaredContract> states, bool waits, CancellationToken cancellationToken)
     {
-        if (!Refuses || AdmitIfServed(states) is [])
+        if (!policy.MayRefuse || AdmitIfServed(states) is [])
             return;
         var hasLogged = false;
         for (var pause = Pauses.First; ; pause = Pauses.After(pause))
         {
             try
             {
-                await InTurnAsync(() => noting.RefuseAsync(Unadmitted(states), cancellationToken), cancellationToken).ConfigureAwait(false);
+                if (await policy.RefusesAsync(cancellationToken).ConfigureAwait(false))
+                    await InTurnAsync(() => noting.RefuseAsync(Unadmitted(states), cancellationToken), cancellationToken).ConfigureAwait(false);
                 return;
             }
             catch (ReplicationUnavailableException error) when (waits)

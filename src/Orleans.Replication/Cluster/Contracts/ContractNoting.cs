@@ -19,6 +19,7 @@ internal sealed partial class ContractNoting(
     IDeclaredContracts declared,
     DataRoutes routes,
     TriggerNoting triggers,
+    BreakPolicy policy,
     IOptions<RaftReplicationOptions> options,
     [SiloClock] TimeProvider time,
     ILoggerFactory loggers,
@@ -121,7 +122,7 @@ internal sealed partial class ContractNoting(
                 if (host is null && noted.Version == 0 && verdicts.Count > 0)
                     return false;
                 var planned = Plan(verdicts);
-                var notes = Plan(judged, noted);
+                List<ContractTable.Change> notes = [.. Plan(judged, noted), .. policy.PlanNote(noted)];
                 if (planned.Count + notes.Count == 0 && (noted.Version > 0 || host is null))
                     break;
                 if (await TryWriteAsync(noted, [.. planned.Select(one => one.Change), .. notes], cancellationToken).ConfigureAwait(false))

@@ -88,6 +88,9 @@ internal sealed record NotedContract(IReadOnlyList<long> Served, IReadOnlyList<O
 internal sealed record NotedContracts(long Version, IReadOnlyDictionary<StateAddress, NotedContract> States)
 {
     public static readonly NotedContracts Empty = new(0, new Dictionary<StateAddress, NotedContract>());
+
+    /// <summary>True if the table has the <see cref="ContractTable.ProductionNote"/>.</summary>
+    public bool HasRunProduction { get; init; }
 }
 
 /// <summary>
@@ -100,6 +103,13 @@ internal sealed class ContractTable() : ProviderTable<ContractTable.Change[]>(Ta
     public const string TableName = "contracts";
 
     private static readonly byte[] HeaderKey = [0];
+    private static readonly StateAddress Production = new("", "", "build/production");
+
+    /// <summary>
+    /// Notes that a production build has run in the cluster. It is never removed. Earlier releases take it for a state that they
+    /// do not declare.
+    /// </summary>
+    public static Change ProductionNote { get; } = new(KeyOf(Production), new NotedContract([0], [], default).Encode());
 
     /// <summary>Creates the command <c>format | count | (key | record)*</c>. An empty record is a removal.</summary>
     public static Command ToCommand(NotedContracts planned, IReadOnlyList<Change> changes)
@@ -195,7 +205,8 @@ internal sealed class ContractTable() : ProviderTable<ContractTable.Change[]>(Ta
                 states[ReadKey(row.Key.Span)] = NotedContract.Decode(row.Value);
         }
 
-        return new(version, states);
+        var hasRunProduction = states.Remove(Production);
+        return new(version, states) { HasRunProduction = hasRunProduction };
     }
 
     /// <param name="Record">An encoded <see cref="NotedContract"/>; empty to remove the key.</param>

@@ -4,6 +4,7 @@ using Newtonsoft.Json;
 using Orleans.Configuration;
 using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Lifecycle;
+using Orleans.Replication.Model;
 using Orleans.Replication.Serialization.Contracts;
 using Orleans.Serialization;
 using static Orleans.Replication.Simulator.Applications.DeviceBuilds;
@@ -157,6 +158,31 @@ internal static class ChangedClasses
         await it.RequireStartAsync(it.Silos[0], it.With(typeof(First)));
         await it.RequireActiveAsync();
         it.RequireWarnings(1);
+    }
+
+    [Scenario]
+    public static async Task A_development_build_refuses_a_break_once_a_production_build_has_run(Simulation sim)
+    {
+        var it = await DeviceCluster.StartAsync(sim, settings => settings with { Silos = 1, HasWorker = true });
+        var (silo, worker) = (it.Silos[0], it.Deployment.Nodes[1]);
+
+        await it.RequireRefusalAsync(worker, InDevelopment(it.With(typeof(Breaking))));
+        await it.RequireRefusalAsync(worker, InDevelopment(it.With(null)) with { StoresBinary = false }, "serializer/storage/Default");
+        await it.RequireRefusalAsync(silo, InDevelopment(it.With(typeof(Breaking))) with { StoresBinary = true });
+        await it.RequireRefusalAsync(silo, it.With(typeof(Breaking)));
+        await it.RequireStartAsync(silo, InDevelopment(it.With(typeof(WithLevel))));
+
+        var allowing = it.With(typeof(Breaking), refuses: false);
+        await it.RequireStartAsync(silo, allowing with { More = allowing.More + InDevelopment(allowing).More });
+    }
+
+    [Scenario]
+    public static async Task A_cluster_of_development_builds_only_warns_of_a_break(Simulation sim)
+    {
+        var it = await DeviceCluster.StartAsync(sim, settings => InDevelopment(settings) with { Silos = 1, HasWorker = true });
+
+        await it.RequireStartAsync(it.Deployment.Nodes[1], InDevelopment(it.With(typeof(Breaking))));
+        await it.RequireStartAsync(it.Silos[0], InDevelopment(it.With(typeof(Breaking))));
     }
 
     [Scenario]
@@ -403,6 +429,10 @@ internal static class ChangedClasses
         await it.RequireStartAsync(it.Deployment.Nodes[^1], it.With(typeof(First)) with { StoresBinary = false });
         it.RequireWarnings(0, "has the serializer");
     }
+
+    /// <summary>Also removes the setting of <c>RefuseBreakingChanges</c>.</summary>
+    private static Settings InDevelopment(Settings settings) =>
+        settings with { More = silo => silo.Services.AddSingleton(new DevelopmentMode(IsActive: true)) };
 
     private static Settings WithConverter(Settings settings) => settings with
     {
