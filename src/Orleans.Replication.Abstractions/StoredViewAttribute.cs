@@ -6,8 +6,8 @@ namespace Orleans.Replication;
 /// a view that would lose the value of another field is not stored.
 /// </summary>
 /// <param name="version">
-/// Raise it whenever the same events would give another view, for example after a correction of an <c>Apply</c> method. A
-/// snapshot of another version is not used.
+/// A snapshot of another version is not used. A change of the view, or of the code that applies events, is noticed without it.
+/// Raise it if the same code gives another view, for example because of a setting.
 /// </param>
 [AttributeUsage(AttributeTargets.Class, Inherited = false)]
 public sealed class StoredViewAttribute(int version) : Attribute

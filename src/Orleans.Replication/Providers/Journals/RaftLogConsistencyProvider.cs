@@ -61,7 +61,10 @@ internal sealed class RaftLogConsistencyProvider(
         {
             RequireNew = oldRows is null ? null : () => oldRows.RequireNoRowAsync(services.GrainId, grainTypeName),
             Gate = gate,
-            Snapshots = settings is null ? null : new(settings, journal, views, renamed.Members, warnings, services),
+            Snapshots = settings is null
+                ? null
+                : new(settings, ViewCode.DigestOf(hostGrain.GetType(), typeof(TLogView), typeof(TLogEntry)), journal, views,
+                    renamed.Members, warnings, services),
         };
     }
 }

@@ -321,7 +321,7 @@ internal sealed class RaftLogViewAdaptor<TView, TEvent>(
 
         // A snapshot could contain the batch, which must be found among the events.
         var snapshot = _position.Count == 0 && batch is null && Snapshots is not null ? await Snapshots.ReadAsync().ConfigureAwait(true) : null;
-        if (snapshot is { IsDoubtful: true })
+        if (snapshot is { OtherBuilder: not null })
         {
             try
             {
@@ -330,7 +330,7 @@ internal sealed class RaftLogViewAdaptor<TView, TEvent>(
             catch (UnreadableRecordException error) when (_position.Count < snapshot.Position.Count)
             {
                 // An application may have removed the classes of events that its stored views contain.
-                Snapshots!.UseDoubtful(error);
+                Snapshots!.Continue(snapshot, error);
             }
         }
 

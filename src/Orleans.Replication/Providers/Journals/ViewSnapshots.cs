@@ -11,36 +11,33 @@ namespace Orleans.Replication.Providers.Journals;
 
 /// <summary>A stored view.</summary>
 /// <param name="Position">Has no version.</param>
-/// <param name="IsDoubtful">True if it has <see cref="OmittedFields"/>, and was stored without comparing them.</param>
-internal sealed record ViewSnapshot<TView>(TView View, JournalPosition Position, bool IsDoubtful);
+/// <param name="OtherBuilder">The <see cref="JournalView.Builder"/>, if it is other code of the same version. Null for this code.</param>
+internal sealed record ViewSnapshot<TView>(TView View, JournalPosition Position, string? OtherBuilder);
 
 /// <summary>
 /// Reads and writes the snapshot of one activation's view (<see cref="StoredViewAttribute"/>). A snapshot only saves time, so a
 /// failure is logged, and the events are used. Runs on the activation's scheduler.
 /// </summary>
+/// <param name="code">The digest of the <see cref="ViewCode"/>.</param>
 [SuppressMessage("Design", "CA1031", Justification = "The serializer runs application code, and no failure may reach the grain.")]
 internal sealed class ViewSnapshots<TView>(
-    StoredViewAttribute settings, Journal journal, Serializer serializer, RecordedTypes members,
+    StoredViewAttribute settings, string code, Journal journal, Serializer serializer, RecordedTypes members,
     ViewWarnings warnings, ILogConsistencyProtocolServices services)
     where TView : class
 {
     private readonly Serializer<TView> _writer = serializer.GetSerializer<TView>();
     private JournalPosition _stored;
     private long _every = settings.Every;
-    private bool _usesDoubtful;
+    private string? _otherBuilder;
     private Task _writing = Task.CompletedTask;
 
     /// <summary>The attribute of the view; null if it has none.</summary>
     public static StoredViewAttribute? Settings { get; } = typeof(TView).GetCustomAttribute<StoredViewAttribute>();
 
-    /// <summary>Names the code that has built a view.</summary>
-    private string Builder => $"{typeof(TView)} {settings.Version}";
+    private string Version => $"{typeof(TView)} {settings.Version}";
 
-    /// <summary>
-    /// Marks a view whose <see cref="OmittedFields"/> were compared. Releases up to 0.5.0 take it for other code, and replay
-    /// the events. So a view without such fields is not marked.
-    /// </summary>
-    private string CheckedBuilder => $"{Builder} checked";
+    /// <summary>Names the code that has built a view.</summary>
+    private string Builder => $"{Version} {code}";
 
     /// <summary>The key under which the members of the view are noted.</summary>
     private byte[] Noted => RecordedTypes.KeyOf((services.GrainId, "(view)"));
@@ -53,15 +50,15 @@ internal sealed class ViewSnapshots<TView>(
         try
         {
             var view = record is null ? default : JournalView.Decode(record.Value);
-            if (view.Builder != Builder && view.Builder != CheckedBuilder)
+            if (!$"{view.Builder} ".StartsWith($"{Version} ", StringComparison.Ordinal))
                 return null;
             var value = Decode(view.Bytes);
             members.Check(typeof(TView), new(view.Bytes), Noted);
             var position = new JournalPosition(view.Incarnation, view.Count, Version: 0);
-            var isDoubtful = view.Builder == Builder && OmittedFields.AreIn(value, Nesting.Measure(view.Bytes.Span).NamesTypes);
-            if (!isDoubtful)
-                _stored = position;
-            return new(value, position, isDoubtful);
+            if (view.Builder != Builder)
+                return new(value, position, view.Builder);
+            _stored = position;
+            return new(value, position, OtherBuilder: null);
         }
         catch (Exception error) when (error is not OutOfMemoryException)
         {
@@ -70,10 +67,14 @@ internal sealed class ViewSnapshots<TView>(
         }
     }
 
-    /// <summary>Reports that the view comes from a doubtful snapshot. It is then never stored, which would mark it as checked.</summary>
-    public void UseDoubtful(Exception cause)
+    /// <summary>
+    /// Reports that the view continues a snapshot of other code. Later snapshots name that code too. So the view is built anew
+    /// once the events can be read.
+    /// </summary>
+    public void Continue(ViewSnapshot<TView> other, Exception cause)
     {
-        _usesDoubtful = true;
+        _otherBuilder = other.OtherBuilder;
+        _stored = other.Position;
         warnings.UsedUnchecked(typeof(TView), cause);
     }
 
@@ -81,7 +82,7 @@ internal sealed class ViewSnapshots<TView>(
     public void Offer(TView view, JournalPosition position)
     {
         var since = position.Count - (position.Incarnation == _stored.Incarnation ? _stored.Count : 0);
-        if (since >= _every && !_usesDoubtful && _writing.IsCompleted)
+        if (since >= _every && _writing.IsCompleted)
             _writing = WriteAsync(view, _stored = position);
     }
 
@@ -95,8 +96,7 @@ internal sealed class ViewSnapshots<TView>(
         {
             using var bytes = new FieldWriter();
             var size = Nesting.Serialize(_writer, view, bytes, "The view of", default);
-            var hasOmitted = OmittedFields.AreIn(view, size.NamesTypes);
-            var lost = hasOmitted ? OmittedFields.FindLost(view, Decode(bytes.WrittenMemory)) : null;
+            var lost = OmittedFields.AreIn(view, size.NamesTypes) ? OmittedFields.FindLost(view, Decode(bytes.WrittenMemory)) : null;
             if (lost is not null)
             {
                 // The field may be empty again later, but probably it is not.
@@ -105,7 +105,7 @@ internal sealed class ViewSnapshots<TView>(
                 return;
             }
 
-            var builder = hasOmitted ? CheckedBuilder : Builder;
+            var builder = _otherBuilder ?? Builder;
             bytes.Rest(members.SuffixOf(typeof(TView), bytes.WrittenMemory.Span, size.NamesTypes, Noted));
             await journal.WriteViewAsync(new(position.Incarnation, position.Count, builder, bytes.WrittenMemory)).ConfigureAwait(true);
         }

@@ -3,7 +3,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Orleans.Replication.Providers.Journals;
 
-/// <summary>Warns of stored views with <see cref="Serialization.Classes.OmittedFields"/>, once for each class in a provider. Thread-safe.</summary>
+/// <summary>Warns of views that are not stored, or cannot be built anew, once for each class in a provider. Thread-safe.</summary>
 internal sealed partial class ViewWarnings(ILogger logger)
 {
     private readonly ConcurrentDictionary<(Type View, string Warning), bool> _given = [];
@@ -26,7 +26,7 @@ internal sealed partial class ViewWarnings(ILogger logger)
     private partial void LogNotStored(Type view, string field);
 
     [LoggerMessage(Level = LogLevel.Warning, Message =
-        "A stored view {View} may have lost a field without an [Id]. It is used anyway, because an event before it cannot "
-        + "be read. Make the event readable again. If such fields are only caches, mark them [NonSerialized].")]
+        "A stored view {View} was built by other code. It is used anyway, because an event before it cannot be read. "
+        + "A new member lacks the earlier events. Make the event readable again, and the view is built anew.")]
     private partial void LogUsedUnchecked(Exception cause, Type view);
 }

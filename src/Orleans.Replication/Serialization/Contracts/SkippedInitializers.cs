@@ -105,9 +105,9 @@ internal static class SkippedInitializers
         BinaryPrimitives.ReadInt32LittleEndian(step.Operand.Span), constructor.DeclaringType!.GenericTypeArguments, null);
 
     /// <summary>The instructions of ECMA-335, partition III.</summary>
-    private static IEnumerable<Instruction> Read(ConstructorInfo constructor)
+    public static IEnumerable<Instruction> Read(MethodBase method)
     {
-        var code = constructor.GetMethodBody()?.GetILAsByteArray() ?? [];
+        var code = method.GetMethodBody()?.GetILAsByteArray() ?? [];
         for (var at = 0; at < code.Length;)
         {
             var next = Codes[code[at] == 0xFE ? BinaryPrimitives.ReadInt16BigEndian(code.AsSpan(at)) : code[at]];
@@ -126,7 +126,7 @@ internal static class SkippedInitializers
         }
     }
 
-    private readonly record struct Instruction(OpCode Code, ReadOnlyMemory<byte> Operand)
+    public readonly record struct Instruction(OpCode Code, ReadOnlyMemory<byte> Operand)
     {
         public string Name => Code.Name!;
 

@@ -71,8 +71,10 @@ public sealed class OmittedFieldsTests(RefactoringTests.Silo silo) : IClassFixtu
         await Journal.AppendAsync(default, Guid.NewGuid(), [new byte[] { 0xFF }], TestContext.Current.CancellationToken);
         await StoreUncheckedAsync();
         await _grain.PayAsync(12, hasInvoices: false);
+        await Wait.UntilAsync("a later snapshot", async () => JournalView.Decode((await Journal.ReadViewAsync())!.Value).Count == 13);
 
-        Assert.Equal((13, 0, 12), await ActivateAgainAsync());
+        Assert.Equal((13, 0, 0), await ActivateAgainAsync());
+        Assert.Equal($"{typeof(Payments)} 1", JournalView.Decode((await Journal.ReadViewAsync())!.Value).Builder);
         Assert.Single(silo.Log.Of(LogLevel.Warning, "It is used anyway"));
     }
 

@@ -27,6 +27,11 @@ public sealed class StoredViewTests
         await journal.WriteViewAsync(stored with { Count = 14, Builder = "other code" });
         Assert.Equal((15, 15, 15), await ActivateAgainAsync());
 
+        // Other code of the same version has stored this one.
+        await Wait.UntilAsync("a new snapshot", async () => JournalView.Decode((await journal.ReadViewAsync())!.Value).Count == 15);
+        await journal.WriteViewAsync(stored with { Count = 15, Builder = $"{typeof(Total)} 1" });
+        Assert.Equal((15, 15, 15), await ActivateAgainAsync());
+
         await grain.ClearAsync();
         await grain.AddAsync(2);
         await journal.WriteViewAsync(stored with { Count = 1 });
