@@ -1,1 +1,6 @@
-return await Orleans.Replication.Cli.StandardOutput.CreateTool().RunAsync(args);
+using Orleans.Replication.Cli;
+using Orleans.Replication.Raft.Storage;
+
+// A killed command may have left copies of stored data.
+ScratchSpace.DeleteLeftovers(parent: null);
+return await StandardOutput.CreateTool().RunAsync(args);

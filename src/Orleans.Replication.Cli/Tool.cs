@@ -1,4 +1,5 @@
 using System.CommandLine;
+using Orleans.Replication.Raft.Storage;
 
 namespace Orleans.Replication.Cli;
 
@@ -32,6 +33,9 @@ internal sealed class Tool : InvocationConfiguration
         if (args is ["state" or "sql" or "export" or "import", ..] or ["indexes", "find", ..])
             parsing.ResponseFileTokenReplacer = null;
         var arguments = root.Parse(args, parsing);
+        if (arguments.Errors.Count == 0 && arguments.CommandResult.Command.Options.Any(option => option.Name == "--scratch")
+            && arguments.GetValue<DirectoryInfo?>("--scratch") is { } scratch)
+            ScratchSpace.DeleteLeftovers(scratch.FullName);
         var code = await arguments.InvokeAsync(this).ConfigureAwait(false);
         return arguments.Errors.Count > 0 ? ExitCodes.WrongArguments : code;
     }

@@ -107,9 +107,7 @@ internal sealed class MergeCommand : PointFolderCommand
         var folder = await ReadFolderAsync(arguments, cancellationToken).ConfigureAwait(false);
         var until = PointTime.Parse(_until.Name, arguments.GetValue(_until), folder);
         var chain = folder.Choose(until, arguments.GetValue(_history));
-        var parent = arguments.GetValue(_scratch)?.FullName ?? beside;
-        var scratch = Path.Combine(parent, $"merge-{Guid.NewGuid().ToString("N")[^8..]}");
-        using var merge = new PointMerge(folder, chain, scratch);
+        using var merge = new PointMerge(folder, chain, arguments.GetValue(_scratch)?.FullName ?? beside);
         var needs = new BackupNeeds();
         var verified = await MergeAsync(merge, chain.Sum(file => file.Bytes), path, needs, cancellationToken)
             .ConfigureAwait(false);

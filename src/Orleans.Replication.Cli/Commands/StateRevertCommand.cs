@@ -95,8 +95,8 @@ internal sealed partial class StateRevertCommand : DataCommand
         var first = await OpenAsync(_to, arguments, cancellationToken).ConfigureAwait(false);
         var second = await OpenAsync(_bad, arguments, cancellationToken).ConfigureAwait(false);
         BackupDifference.RequireOrder(first.Manifest!, second.Manifest!);
-        using BackupData before = new(first, DataFiles.TemporaryName(scratch)) { KeepsGroupsOpen = true },
-            after = new(second, DataFiles.TemporaryName(scratch)) { KeepsGroupsOpen = true };
+        using BackupData before = new(first, scratch) { KeepsGroupsOpen = true },
+            after = new(second, scratch) { KeepsGroupsOpen = true };
         var good = await before.OpenAsync(cancellationToken).ConfigureAwait(false);
         var bad = await after.OpenAsync(cancellationToken).ConfigureAwait(false);
         var grain = arguments.GetValue(_grain) is { } text ? ListedText.ParseGrain(text, bad.Map) : default(GrainId?);

@@ -38,18 +38,6 @@ internal static class DataFiles
         }
     }
 
-    public static string TemporaryName(string? scratch) =>
-        Path.Combine(scratch ?? Path.GetTempPath(), $"orleans-replication-{Guid.NewGuid():N}");
-
-    /// <summary>Creates a new file that only its owner can read.</summary>
-    public static FileStream CreatePrivate(string path, FileOptions more = FileOptions.None)
-    {
-        var options = new FileStreamOptions { Mode = FileMode.CreateNew, Access = FileAccess.ReadWrite, Options = more };
-        if (!OperatingSystem.IsWindows())
-            options.UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite;
-        return new FileStream(path, options);
-    }
-
     /// <summary>Sends a request, and writes the lines of its answer to <paramref name="destination"/>.</summary>
     /// <exception cref="AdminException">The silo refused or failed, or the connection was lost.</exception>
     public static async Task<DataReply> AskDataAsync(

@@ -5,6 +5,7 @@ using System.Text;
 using Google.Protobuf;
 using Orleans.Replication.Data;
 using Orleans.Replication.Raft.Backups;
+using Orleans.Replication.Raft.Storage;
 using Orleans.Replication.Serialization.TypeNames;
 using Orleans.Replication.Tables;
 
@@ -49,7 +50,7 @@ internal sealed class ImportFile(FileStream file) : IAsyncDisposable
         if (source is FileStream { CanSeek: true } seekable)
             return new(seekable);
         await using var closing = source.ConfigureAwait(false);
-        var copy = DataFiles.CreatePrivate(DataFiles.TemporaryName(scratch), FileOptions.DeleteOnClose);
+        var copy = ScratchSpace.CreateFile(scratch);
         try
         {
             // A read of the console ignores cancellation.

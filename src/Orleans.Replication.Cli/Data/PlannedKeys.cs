@@ -2,6 +2,7 @@ using System.IO.Hashing;
 using Google.Protobuf;
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Data;
+using Orleans.Replication.Raft.Storage;
 
 namespace Orleans.Replication.Cli;
 
@@ -88,7 +89,7 @@ internal sealed class PlannedKeys(string? scratch, int maxBucketBytes = 256 << 1
         var number = XxHash3.HashToUInt64(use.Key.Span) % Buckets;
         if (_buckets[number] is MemoryStream small && small.Length > maxBucketBytes)
         {
-            _buckets[number] = DataFiles.CreatePrivate(DataFiles.TemporaryName(scratch), FileOptions.DeleteOnClose);
+            _buckets[number] = ScratchSpace.CreateFile(scratch);
             small.WriteTo(_buckets[number]);
         }
 

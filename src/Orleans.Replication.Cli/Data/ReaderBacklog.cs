@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using Orleans.Replication.Raft.Storage;
 
 namespace Orleans.Replication.Cli;
 
@@ -7,8 +8,8 @@ namespace Orleans.Replication.Cli;
 /// up if nothing is taken for 30 seconds. So the answer is taken at a minimum rate, and the excess waits in a file.
 /// </summary>
 /// <param name="reader">The destination. Its writes may block.</param>
-/// <param name="path">A new path. The file is created only if the reader falls behind.</param>
-internal sealed class ReaderBacklog(Stream reader, string path) : Stream
+/// <param name="scratch">The folder of the file; null for the temporary one. The file is created only if the reader falls behind.</param>
+internal sealed class ReaderBacklog(Stream reader, string? scratch) : Stream
 {
     private const int MinBytesPerSecond = 256 << 10;
     private const int BlockBytes = 64 << 10;
@@ -59,7 +60,7 @@ internal sealed class ReaderBacklog(Stream reader, string path) : Stream
         {
             var block = new byte[Math.Min(BlockBytes, _backlog.End - _backlog.Start)];
             var length = RandomAccess.Read(_file!.SafeFileHandle, block, _backlog.Start);
-            _backlog.Start += length > 0 ? length : throw new EndOfStreamException($"'{path}' was shortened.");
+            _backlog.Start += length > 0 ? length : throw new EndOfStreamException("A temporary file was shortened.");
             BeginToWrite(block.AsMemory(0, length));
             await _writing.WaitAsync(cancellationToken).ConfigureAwait(false);
         }
@@ -86,7 +87,7 @@ internal sealed class ReaderBacklog(Stream reader, string path) : Stream
     {
         try
         {
-            _file ??= DataFiles.CreatePrivate(path, FileOptions.DeleteOnClose);
+            _file ??= ScratchSpace.CreateFile(scratch);
             RandomAccess.Write(_file.SafeFileHandle, bytes, _backlog.End);
             _backlog.End += bytes.Length;
         }

@@ -54,7 +54,7 @@ internal abstract class ReadingCommand : DataCommand
         if (Directory.Exists(file.FullName))
             throw new ArgumentException($"--from is the folder '{file.FullName}'. Name one backup file.");
         var archive = await BackupArchive.OpenAsync(file.FullName, cancellationToken).ConfigureAwait(false);
-        using var backup = new BackupData(archive, DataFiles.TemporaryName(arguments.GetValue(Scratch)?.FullName));
+        using var backup = new BackupData(archive, arguments.GetValue(Scratch)?.FullName);
         if (!backup.IsWhole)
             Note(arguments, $"This backup has only the group '{archive.Groups[0]}'. Data in other groups and shards is not in it.");
         var export = new EntryExport(await backup.OpenAsync(cancellationToken).ConfigureAwait(false), services: null);
@@ -82,7 +82,7 @@ internal abstract class ReadingCommand : DataCommand
         ReadAsync(
             async (request, to) =>
             {
-                using var backlog = new ReaderBacklog(to, DataFiles.TemporaryName(arguments.GetValue(Scratch)?.FullName));
+                using var backlog = new ReaderBacklog(to, arguments.GetValue(Scratch)?.FullName);
                 var reply = await client.AskDataAsync(new() { Read = request }, backlog, cancellationToken).ConfigureAwait(false);
                 await backlog.FlushAsync(cancellationToken).ConfigureAwait(false);
                 NoteUncertain(arguments, request, reply.Entries, reply.UncertainRows);

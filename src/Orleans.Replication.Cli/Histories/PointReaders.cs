@@ -60,7 +60,7 @@ internal sealed class PointReaders(PointFolder folder, IEnumerable<PointFile> fi
         var ahead = new Stack<PointFile>([file]);
         while (ahead.Peek() is { NeedsPrevious: true, Previous: { } previous } && !_walks.Remove(previous.Name, out walk))
             ahead.Push(_byName[previous.Name]);
-        walk ??= new(folder.Path, DataFiles.TemporaryName(scratch));
+        walk ??= new(folder.Path, scratch);
         try
         {
             foreach (var next in ahead)

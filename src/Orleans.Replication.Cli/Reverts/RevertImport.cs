@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Text.RegularExpressions;
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Data;
+using Orleans.Replication.Raft.Storage;
 
 namespace Orleans.Replication.Cli;
 
@@ -12,10 +13,10 @@ namespace Orleans.Replication.Cli;
 /// <param name="good">Writes the entries of the first backup.</param>
 internal sealed partial class RevertImport(AdminClient client, EntryExport good, RevertPlan plan, string? scratch) : IDisposable
 {
-    private readonly FileStream _lines = DataFiles.CreatePrivate(DataFiles.TemporaryName(scratch), FileOptions.DeleteOnClose);
+    private readonly FileStream _lines = ScratchSpace.CreateFile(scratch);
 
     /// <summary>For each line, the position of its entry in the plan.</summary>
-    private readonly FileStream _owners = DataFiles.CreatePrivate(DataFiles.TemporaryName(scratch), FileOptions.DeleteOnClose);
+    private readonly FileStream _owners = ScratchSpace.CreateFile(scratch);
 
     /// <summary>True to store values that a grain could not read.</summary>
     public bool Unchecked { get; init; }

@@ -3,6 +3,7 @@ using Google.Protobuf;
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Data;
 using Orleans.Replication.Raft.Runtime;
+using Orleans.Replication.Raft.Storage;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Cli;
@@ -62,7 +63,7 @@ internal sealed record PlannedEntry(ChangedEntry Entry, RevertStep Step, long Po
 /// <summary>The entries of a revert with their steps, in a temporary file. Only hashes of grains are in memory.</summary>
 internal sealed class RevertPlan(string? scratch) : IDisposable
 {
-    private readonly FileStream _file = DataFiles.CreatePrivate(DataFiles.TemporaryName(scratch), FileOptions.DeleteOnClose);
+    private readonly FileStream _file = ScratchSpace.CreateFile(scratch);
     private readonly long[] _counts = new long[Enum.GetValues<RevertStep>().Length];
 
     /// <summary>The grains with an entry that stays. Two with the same hash only make the revert keep both.</summary>

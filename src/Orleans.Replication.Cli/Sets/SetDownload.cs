@@ -25,23 +25,15 @@ internal sealed class SetDownload(AdminClient first, AdminRequest request) : IAs
             throw new ArgumentException($"The silo has no shard set '{set}'. 'orleans-replication shards' shows all shards.");
         _failed.UnionWith(cluster.Groups[0].Members.Select(silo => silo.PeerId).Except(map.Silos));
 
-        var unfinished = $"{folder}.unfinished-{Guid.NewGuid():N}";
-        PrivateFile.CreateFolder(unfinished);
-        try
-        {
-            var fetched = new List<RaftVerification>();
-            foreach (var shard in shards)
-                fetched.Add(await FetchAsync(cluster, shard, SetBackup.FileOf(unfinished, shard.Name), cancellationToken).ConfigureAwait(false));
-            var checksums = shards.ConvertAll(shard => SetBackup.ChecksumOf(SetBackup.FileOf(unfinished, shard.Name)));
-            new SetBackup(SetBackup.FormatVersion, set, shards.Count, Math.Clamp(shards.Max(shard => shard.Silos.Count), 1, 5), checksums).Write(unfinished);
-            DurableFile.RenameFolder(unfinished, folder);
-            return fetched;
-        }
-        finally
-        {
-            if (Directory.Exists(unfinished))
-                HeldFiles.DeleteFolder(unfinished);
-        }
+        using var scratch = new ScratchSpace(Path.GetDirectoryName(Path.TrimEndingDirectorySeparator(Path.GetFullPath(folder))));
+        var unfinished = scratch.Location;
+        var fetched = new List<RaftVerification>();
+        foreach (var shard in shards)
+            fetched.Add(await FetchAsync(cluster, shard, SetBackup.FileOf(unfinished, shard.Name), cancellationToken).ConfigureAwait(false));
+        var checksums = shards.ConvertAll(shard => SetBackup.ChecksumOf(SetBackup.FileOf(unfinished, shard.Name)));
+        new SetBackup(SetBackup.FormatVersion, set, shards.Count, Math.Clamp(shards.Max(shard => shard.Silos.Count), 1, 5), checksums).Write(unfinished);
+        DurableFile.RenameFolder(unfinished, folder);
+        return fetched;
     }
 
     public async ValueTask DisposeAsync()

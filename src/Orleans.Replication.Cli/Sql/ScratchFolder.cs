@@ -6,6 +6,7 @@ namespace Orleans.Replication.Cli;
 /// <summary>A folder for the rows of one query. Only its owner can read it, and it is removed when the command or the process ends.</summary>
 internal sealed class ScratchFolder : IDisposable
 {
+    private readonly ScratchSpace _space;
     private readonly PosixSignalRegistration _hangUp;
     private int _files;
 
@@ -14,15 +15,14 @@ internal sealed class ScratchFolder : IDisposable
     {
         if (parent is not null && !Directory.Exists(parent))
             throw new ArgumentException($"The folder '{parent}' of --scratch does not exist.");
-        Location = DataFiles.TemporaryName(parent);
-        PrivateFile.CreateFolder(Location);
+        _space = new(parent);
 
         // After Ctrl+C, the process ends without its finally blocks if a write to a pager still blocks. A closed terminal ends it at once.
         AppDomain.CurrentDomain.ProcessExit += OnExit;
         _hangUp = PosixSignalRegistration.Create(PosixSignal.SIGHUP, _ => OnExit(null, EventArgs.Empty));
     }
 
-    public string Location { get; }
+    public string Location => _space.Location;
 
     /// <summary>Returns the path for another file with JSON Lines.</summary>
     public string NewPath() => Path.Combine(Location, FormattableString.Invariant($"{++_files}.json"));
@@ -31,20 +31,14 @@ internal sealed class ScratchFolder : IDisposable
     {
         AppDomain.CurrentDomain.ProcessExit -= OnExit;
         _hangUp.Dispose();
-        Remove();
-    }
-
-    private void Remove()
-    {
-        if (Directory.Exists(Location))
-            HeldFiles.DeleteFolder(Location);
+        _space.Dispose();
     }
 
     private void OnExit(object? sender, EventArgs arguments)
     {
         try
         {
-            Remove();
+            _space.Dispose();
         }
         catch (Exception error) when (error is IOException or UnauthorizedAccessException)
         {

@@ -1,4 +1,5 @@
 using Orleans.Replication.Cluster.Messages;
+using Orleans.Replication.Raft.Storage;
 
 namespace Orleans.Replication.Cli;
 
@@ -36,7 +37,7 @@ internal sealed class TableSource(AdminClient first, string prefix, Action<strin
         var (client, table) = await FindAsync(listed, cancellationToken).ConfigureAwait(false);
         if (table.Problem.Length > 0)
             throw new AdminException(ExitCodes.NotDone, $"The table {name} cannot be queried. {table.Problem}");
-        using var file = DataFiles.CreatePrivate(path);
+        using var file = PrivateFile.Create(path);
         using var rows = new CountedLines(file, progressed);
         var request = new RowsRequest { GrainType = table.GrainType, StateName = table.StateName, KeyPrefix = prefix };
         var reply = await client.AskRowsAsync("sql", new() { Rows = request }, rows, cancellationToken).ConfigureAwait(false);

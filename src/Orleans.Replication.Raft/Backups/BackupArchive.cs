@@ -205,19 +205,10 @@ internal sealed class BackupArchive
     private static async Task<RaftVerification> InScratchAsync(
         string? scratch, Action<RaftVerification, string>? inspect, Func<string, Task<BackupFile.Unpacked>> unpack)
     {
-        // The name is short, because RocksDB cannot open a path of more than 259 characters on Windows.
-        var folder = Path.Combine(scratch ?? Path.GetTempPath(), $"verify-{Guid.NewGuid().ToString("N")[^12..]}");
-        PrivateFile.CreateFolder(folder);
-        try
-        {
-            var found = (await unpack(folder).ConfigureAwait(false)).Verification;
-            inspect?.Invoke(found, folder);
-            return found;
-        }
-        finally
-        {
-            HeldFiles.DeleteFolder(folder);
-        }
+        using var folder = new ScratchSpace(scratch);
+        var found = (await unpack(folder.Location).ConfigureAwait(false)).Verification;
+        inspect?.Invoke(found, folder.Location);
+        return found;
     }
 
     private static RaftVerification Sum(ClusterBackupInfo manifest, List<RaftVerification> groups, List<string> problems, long headerBytes) =>

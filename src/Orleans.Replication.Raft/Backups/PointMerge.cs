@@ -9,9 +9,10 @@ namespace Orleans.Replication.Raft.Backups;
 /// entries of the later files. The memory grows neither with the data nor with the files.
 /// </summary>
 /// <param name="chain">From <see cref="PointFolder.Choose"/>.</param>
-/// <param name="scratch">A new folder for the states of all groups. Disposing deletes it.</param>
+/// <param name="scratch">The folder in which the states of all groups get a <see cref="ScratchSpace"/>.</param>
 internal sealed class PointMerge(PointFolder folder, List<PointFile> chain, string scratch) : IDisposable
 {
+    private readonly ScratchSpace _scratch = new(scratch);
     private readonly Dictionary<string, Group> _groups = [];
 
     /// <summary>Builds the states.</summary>
@@ -20,7 +21,6 @@ internal sealed class PointMerge(PointFolder folder, List<PointFile> chain, stri
     /// <exception cref="RaftStorageException">A file is damaged, or does not fit the one before it.</exception>
     public async Task<ClusterBackupInfo> ReplayAsync(Action<long> progressed, CancellationToken cancellationToken)
     {
-        PrivateFile.CreateFolder(scratch);
         var cut = await FindStartsAsync(cancellationToken).ConfigureAwait(false);
         var done = 0L;
         foreach (var (place, file) in chain.Index())
@@ -68,8 +68,7 @@ internal sealed class PointMerge(PointFolder folder, List<PointFile> chain, stri
     {
         foreach (var group in _groups.Values)
             group.Dispose();
-        if (Directory.Exists(scratch))
-            HeldFiles.DeleteFolder(scratch);
+        _scratch.Dispose();
     }
 
     /// <summary>Finds the last checkpoint of each group, and returns the cut of the last file.</summary>
@@ -86,7 +85,7 @@ internal sealed class PointMerge(PointFolder folder, List<PointFile> chain, stri
             foreach (var name in open.Except(archive.Point?.Continued ?? []).ToList())
             {
                 // The name is short, because RocksDB cannot open a path of more than 259 characters on Windows.
-                _groups[name] = new(Path.Combine(scratch, $"{_groups.Count}"), place);
+                _groups[name] = new(Path.Combine(_scratch.Location, $"{_groups.Count}"), place);
                 open.Remove(name);
             }
         }

@@ -11,9 +11,10 @@ namespace Orleans.Replication.Raft.Backups;
 /// read, from its last checkpoint on, and no part twice.
 /// </summary>
 /// <param name="folder">The folder of the files.</param>
-/// <param name="scratch">A new folder for the states. Disposing deletes it.</param>
-internal sealed class PointWalk(string folder, string scratch) : IDisposable
+/// <param name="scratch">The folder in which the states get a <see cref="ScratchSpace"/>; null for the temporary one.</param>
+internal sealed class PointWalk(string folder, string? scratch) : IDisposable
 {
+    private readonly ScratchSpace _scratch = new(scratch);
     private readonly List<PointFile> _files = [];
     private readonly Dictionary<string, Replay> _groups = [];
     private BackupArchive? _archive;
@@ -36,7 +37,7 @@ internal sealed class PointWalk(string folder, string scratch) : IDisposable
 
         // The name is short, because RocksDB cannot open a path of more than 259 characters on Windows.
         foreach (var name in _archive.Groups.Except(continued))
-            _groups[name] = new(Path.Combine(scratch, $"{_checkpoints++}"), _files.Count - 1);
+            _groups[name] = new(Path.Combine(_scratch.Location, $"{_checkpoints++}"), _files.Count - 1);
     }
 
     /// <summary>Returns a group's state at the current file. Dispose it before the walk goes on.</summary>
@@ -65,8 +66,7 @@ internal sealed class PointWalk(string folder, string scratch) : IDisposable
     {
         foreach (var replay in _groups.Values)
             replay.Dispose();
-        if (Directory.Exists(scratch))
-            HeldFiles.DeleteFolder(scratch);
+        _scratch.Dispose();
     }
 
     private async Task AddAsync(string group, Replay replay, CancellationToken cancellationToken)
@@ -76,8 +76,6 @@ internal sealed class PointWalk(string folder, string scratch) : IDisposable
         var part = archive.Manifest!.Groups.FirstOrDefault(one => one.Name == group)
             ?? throw new InvalidDataException("The file lacks it.");
         var isStart = replay.Next == replay.State.Start;
-        if (isStart)
-            PrivateFile.CreateFolder(scratch);
         var bytes = archive.OpenGroup(group);
         await using var closing = bytes.ConfigureAwait(false);
         await replay.State.AddAsync(bytes, part, isStart, cancellationToken).ConfigureAwait(false);

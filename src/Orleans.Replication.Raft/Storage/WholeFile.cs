@@ -39,7 +39,8 @@ internal static class WholeFile
 
     private static void DeleteLeftovers(FileInfo target)
     {
-        var unfinished = target.Directory!.EnumerateFiles($"*{Ending}", new EnumerationOptions());
+        // By default, a name with a leading dot is skipped as hidden.
+        var unfinished = target.Directory!.EnumerateFiles($"*{Ending}", new EnumerationOptions { AttributesToSkip = FileAttributes.None });
         foreach (var left in unfinished.Where(file => IsUnfinishedName(file.Name, target.Name)).ToList())
         {
             try

@@ -79,26 +79,18 @@ internal sealed class GroupMigration
     /// <exception cref="RaftStorageException">The file exists, the state is damaged, or it lacks writes.</exception>
     public async Task<RaftBackupInfo> WriteAsync(string path, DateTimeOffset now, CancellationToken cancellationToken)
     {
-        var scratch = $"{path}.converting-{Guid.NewGuid():N}";
-        PrivateFile.CreateFolder(scratch);
-        try
-        {
-            RequireDispensable(Format1State.Convert(_state.Path!, _state.Position, scratch, cancellationToken));
-            if (StateCheck.Run(scratch, "The converted state").Problems is [var problem, ..])
-                throw RaftStorageException.Damage($"'{_state.Path}' is damaged. {problem}");
+        using var scratch = new ScratchSpace(Path.GetDirectoryName(Path.GetFullPath(path)));
+        RequireDispensable(Format1State.Convert(_state.Path!, _state.Position, scratch.Location, cancellationToken));
+        if (StateCheck.Run(scratch.Location, "The converted state").Problems is [var problem, ..])
+            throw RaftStorageException.Damage($"'{_state.Path}' is damaged. {problem}");
 
-            var info = Describe(now);
-            return await BackupFile.WriteAsync(path, async file =>
-            {
-                using var writer = new BackupWriter(file);
-                await writer.WriteAsync(info, scratch, cancellationToken).ConfigureAwait(false);
-                return info;
-            }).ConfigureAwait(false);
-        }
-        finally
+        var info = Describe(now);
+        return await BackupFile.WriteAsync(path, async file =>
         {
-            HeldFiles.DeleteFolder(scratch);
-        }
+            using var writer = new BackupWriter(file);
+            await writer.WriteAsync(info, scratch.Location, cancellationToken).ConfigureAwait(false);
+            return info;
+        }).ConfigureAwait(false);
     }
 
     private static List<string> VotersOf(GroupConfiguration configuration) =>

@@ -12,8 +12,10 @@ namespace Orleans.Replication.Data;
 /// <summary>
 /// Reads the entries in a backup file. Verifies and unpacks only the groups that are read.
 /// </summary>
-internal sealed class BackupData(BackupArchive archive, string scratch) : IDisposable
+/// <param name="scratch">The folder in which the groups get a <see cref="ScratchSpace"/>; null for the temporary one.</param>
+internal sealed class BackupData(BackupArchive archive, string? scratch) : IDisposable
 {
+    private readonly ScratchSpace _scratch = new(scratch);
     private readonly Dictionary<string, PinnedState> _open = [];
 
     /// <summary>True for a caller that looks keys up in any order. Otherwise only one group is open at a time.</summary>
@@ -45,8 +47,7 @@ internal sealed class BackupData(BackupArchive archive, string scratch) : IDispo
     public void Dispose()
     {
         CloseAll();
-        if (Directory.Exists(scratch))
-            HeldFiles.DeleteFolder(scratch);
+        _scratch.Dispose();
     }
 
     /// <summary>The backup of one group may have no catalog, so the providers are taken from its keys.</summary>
@@ -83,10 +84,9 @@ internal sealed class BackupData(BackupArchive archive, string scratch) : IDispo
             return open;
         if (!KeepsGroupsOpen)
             CloseAll();
-        var folder = Path.Combine(scratch, group);
+        var folder = Path.Combine(_scratch.Location, group);
         if (!Directory.Exists(folder))
         {
-            PrivateFile.CreateFolder(scratch);
             PrivateFile.CreateFolder(folder);
             var found = (await archive.UnpackAsync(group, folder, cancellationToken).ConfigureAwait(false)).Verification;
             if (!found.IsWhole)

@@ -84,8 +84,10 @@ public sealed class OutputTests(SqlSilos silos) : IClassFixture<SqlSilos>
     }
 
     /// <summary>The tool treats SIGTERM like Ctrl+C. A test that runs in the background could not send the latter.</summary>
-    [Fact]
-    public async Task A_signal_ends_a_query_and_removes_its_private_folder()
+    [Theory]
+    [InlineData("TERM")]
+    [InlineData("KILL")]
+    public async Task A_signal_ends_a_query_and_its_private_folder_is_removed_by_the_next_command_at_the_latest(string name)
     {
         if (OperatingSystem.IsWindows())
         {
@@ -110,7 +112,10 @@ public sealed class OutputTests(SqlSilos silos) : IClassFixture<SqlSilos>
             var folder = Assert.Single(Directory.GetDirectories(scratch.Path));
             Assert.Equal(UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute, File.GetUnixFileMode(folder));
 
-            using var signal = Process.Start("sh", ["-c", $"kill -TERM {tool.Id}"]);
+            await RunAnotherCommandAsync();
+            Assert.True(Directory.Exists(folder), "Another command has deleted the folder of a running query.");
+
+            using var signal = Process.Start("sh", ["-c", $"kill -{name} {tool.Id}"]);
             await tool.WaitForExitAsync();
         }
         finally
@@ -119,6 +124,11 @@ public sealed class OutputTests(SqlSilos silos) : IClassFixture<SqlSilos>
         }
 
         Assert.NotEqual(0, tool.ExitCode);
+        if (name == "KILL")
+            await RunAnotherCommandAsync();
         Assert.Empty(Directory.GetFileSystemEntries(scratch.Path));
+
+        async Task RunAnotherCommandAsync() =>
+            Assert.Equal(0, (await silos.RunAsync(OperatorRole.Reader, ["state", "list", "--scratch", scratch.Path])).Code);
     }
 }

@@ -36,6 +36,17 @@ public sealed class BackupFileTests : IDisposable
         Assert.Equal(["night", "night.backup.unfinished", "night.unfinished"], _folder.GetFiles().Select(file => file.Name).Order());
     }
 
+    [Fact]
+    public async Task A_run_deletes_its_leftover_with_a_leading_dot()
+    {
+        var hidden = Path.Combine(_folder.FullName, ".night");
+        await File.WriteAllTextAsync($"{hidden}.0123abcd.unfinished", "left");
+
+        await BackupFile.WriteAsync(hidden, _ => Task.FromResult(true));
+
+        Assert.Equal(hidden, Assert.Single(_folder.GetFiles()).FullName);
+    }
+
     private Task<bool> WriteAsync(byte content, Task<bool> mayEnd) => BackupFile.WriteAsync(Night, file =>
     {
         file.WriteByte(content);
