@@ -1,6 +1,7 @@
 using System.CommandLine;
 using Orleans.Replication.Libp2p;
 using Orleans.Replication.Model;
+using Orleans.Replication.Raft.Storage;
 
 namespace Orleans.Replication.Cli;
 
@@ -24,7 +25,7 @@ internal sealed class KeygenCommand : Command
     public KeygenCommand() : base(
         "keygen",
         $"Creates {FileName} in a data folder, unless it exists, and prints the peer id. "
-            + "A new key also permits one founding, as 'init' does.")
+            + "A new key also permits one founding within a day, as 'init' does.")
     {
         Options.Add(_data);
         SetAction(Run);
@@ -37,6 +38,7 @@ internal sealed class KeygenCommand : Command
             var data = arguments.GetRequiredValue(_data).FullName;
             var key = Path.Combine(data, FileName);
             var isNew = !File.Exists(key);
+            WindowsRights.CreateIfMissing(data);
             using var identity = PeerIdentity.LoadOrCreate(key);
             if (isNew)
                 new FoundingPermit(data).Give();

@@ -29,7 +29,7 @@ internal sealed class BackupDeposit(string path, string data)
                 + "move the data aside (--replace).");
         }
 
-        PrivateFile.CreateFolder(data);
+        PrivateFile.CreateDataFolder(data);
         GroupRestore.DeleteWorkFolders(data);
         var work = GroupRestore.CreateWorkFolder(data);
         try

@@ -55,7 +55,7 @@ internal sealed class VotersRestore(BackupArchive backup, RaftRestoreOptions opt
         var pending = backup.Groups.Where(group => !(isRepeated && restore.IsDone(group)) && !HasOwnRestore(group, manifest)).ToList();
         foreach (var group in pending)
             GroupRestore.RequireRoom(GroupFolder.PathOf(_data, group), plan.Incarnation, options.ReplaceExisting);
-        PrivateFile.CreateFolder(_data);
+        PrivateFile.CreateDataFolder(_data);
         GroupRestore.DeleteWorkFolders(_data);
         if (await needs.VerifyAsync(backup.FilePath, _data, cancellationToken)
             .ConfigureAwait(false) is { IsWhole: false } found)

@@ -45,7 +45,7 @@ internal sealed class GroupRestore(string path, RaftRestoreOptions options)
         Validate(options);
         DataFolderVersion.RequireKnown(options.DataDirectory);
         var groups = GroupFolder.GroupsIn(options.DataDirectory);
-        PrivateFile.CreateFolder(options.DataDirectory);
+        PrivateFile.CreateDataFolder(options.DataDirectory);
         PrivateFile.CreateFolder(groups);
         var making = CreateWorkFolder(options.DataDirectory);
         var state = Path.Combine(making, "state", "1");
@@ -177,6 +177,7 @@ internal sealed record RestoredSet(int Count, bool IsComplete, IReadOnlyList<str
 
     public void Write(string dataDirectory, string set)
     {
+        PrivateFile.CreateDataFolder(dataDirectory);
         PrivateFile.CreateFolder(GroupFolder.GroupsIn(dataDirectory));
         DurableFile.WriteText(PathOf(dataDirectory, set), string.Create(CultureInfo.InvariantCulture, $"{Count} {(IsComplete ? Complete : Unfinished)} {string.Join(' ', Incarnations)}"));
     }

@@ -98,7 +98,7 @@ internal static class DurableFile
 
 /// <summary>
 /// Creates files and folders that only their owner can read (modes 0600 and 0700), because they contain keys, state and backups. Windows has no such modes; there, a folder
-/// inherits the permissions of its parent.
+/// inherits the permissions of its parent, unless it is a new data folder.
 /// </summary>
 internal static partial class PrivateFile
 {
@@ -128,13 +128,20 @@ internal static partial class PrivateFile
             Directory.CreateDirectory(path, FolderMode700);
     }
 
+    /// <summary>Like <see cref="CreateFolder"/>, for a data folder. On Windows, a new one gets the <see cref="WindowsRights"/>.</summary>
+    public static void CreateDataFolder(string path)
+    {
+        WindowsRights.CreateIfMissing(path);
+        CreateFolder(path);
+    }
+
     /// <summary>
     /// Creates a member's data folder. If the folder exists, removes the permissions of other users. If this process may not do that, for example because root owns the mount
     /// point, it removes the permissions from the folders inside instead.
     /// </summary>
     public static void ProtectDataFolder(string path, string groups, ILogger logger)
     {
-        CreateFolder(path);
+        CreateDataFolder(path);
         CreateFolder(groups);
         if (TryNarrow(path, out _))
             return;

@@ -32,7 +32,7 @@ internal sealed class NewDisk(string dataDirectory, string peer)
         if (Read() is { } known)
             return known;
         var disk = $"{peer}/{Genesis.NewFolderId()}";
-        Directory.CreateDirectory(dataDirectory);
+        PrivateFile.CreateDataFolder(dataDirectory);
         DurableFile.WriteText(FilePath, disk);
         return disk;
     }

@@ -56,7 +56,7 @@ internal sealed partial class Newcomer(
             return;
         if (!GroupFolder.HasData(options.Value.DataDirectory, ReplicationGroups.Default))
         {
-            Directory.CreateDirectory(options.Value.DataDirectory);
+            PrivateFile.CreateDataFolder(options.Value.DataDirectory);
             DurableFile.WriteText(FilePath, string.Empty);
         }
 

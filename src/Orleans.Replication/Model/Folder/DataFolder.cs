@@ -74,7 +74,7 @@ internal static class DataFolder
     /// <summary>The default folder lies in the project. Its key and its data must not get into the repository.</summary>
     private static void Create(string folder)
     {
-        Directory.CreateDirectory(folder);
+        PrivateFile.CreateDataFolder(folder);
         using var rules = new FileStream(Path.Combine(folder, ".gitignore"), FileMode.OpenOrCreate, FileAccess.Write, FileShare.ReadWrite);
         rules.Write("*\n"u8);
     }

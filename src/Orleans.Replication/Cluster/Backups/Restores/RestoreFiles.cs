@@ -47,7 +47,7 @@ internal sealed class RestoreFiles(string dataDirectory)
     {
         using var content = new MemoryStream();
         progress.WriteDelimitedTo(content);
-        PrivateFile.CreateFolder(dataDirectory);
+        PrivateFile.CreateDataFolder(dataDirectory);
         DurableFile.Write(Plan, content.ToArray());
     }
 

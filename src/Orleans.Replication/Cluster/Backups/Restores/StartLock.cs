@@ -12,7 +12,7 @@ internal static class StartLock
     {
         try
         {
-            PrivateFile.CreateFolder(dataDirectory);
+            PrivateFile.CreateDataFolder(dataDirectory);
             return new(
                 PathIn(dataDirectory), FileMode.OpenOrCreate, FileAccess.Read, FileShare.Read | FileShare.Delete, 0, FileOptions.DeleteOnClose);
         }
