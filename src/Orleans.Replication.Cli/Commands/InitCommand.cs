@@ -19,7 +19,7 @@ internal sealed class InitCommand : RemoteCommand
     public InitCommand() : base(
         "init",
         $"""
-        Permits silos without data to found one new cluster. Run it once, at the first start.
+        Permits silos without data to found one new cluster. Run it once, at the first start. The permission lasts a day.
         Never run it at each start: after a loss of the disks, the silos would serve an empty cluster.
 
         With --at, start all silos first. The token is the ClusterSecret or an administrator's token; the default is also the variable

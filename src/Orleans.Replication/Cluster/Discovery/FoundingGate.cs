@@ -25,10 +25,10 @@ internal static class FoundingGate
                 + "cluster is lost, see docs/repair/set-aside.md.";
         }
 
-        return options.RequireExistingCluster ? Explain(options, isAlone) : null;
+        return options.RequireExistingCluster ? Explain(options, isAlone, permit.HasExpired) : null;
     }
 
-    private static string Explain(RaftReplicationOptions options, bool isAlone)
+    private static string Explain(RaftReplicationOptions options, bool isAlone, bool hasExpired)
     {
         var folder = Path.GetFullPath(options.DataDirectory);
         var onFolder = $"orleans-replication init --data {(folder.All(IsPlain) ? folder : $"\"{folder}\"")}";
@@ -42,10 +42,11 @@ internal static class FoundingGate
         var first = restores
             ? $"To found a cluster from the backup in {nameof(options.RestoreFrom)}"
             : "At the first start of a new cluster";
+        var expired = hasExpired ? " The permission in that folder is older than a day, so it has expired." : "";
 
         // The command comes last, because some log formats join the lines.
         return $"This silo has no data in '{folder}', and founds no cluster without a permission "
-            + $"({nameof(options.RequireExistingCluster)}).\n{loss}\n{first}, {command}";
+            + $"({nameof(options.RequireExistingCluster)}).{expired}\n{loss}\n{first}, {command}";
     }
 
     private static string Show(string name)
