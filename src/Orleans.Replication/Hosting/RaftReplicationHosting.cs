@@ -104,7 +104,10 @@ public static partial class RaftReplicationExtensions
     {
         ArgumentNullException.ThrowIfNull(builder);
         RemoteAccess.Add(builder.Services, configure);
-        return builder.UseGatewayToken();
+
+        // The silos may have another clustering provider, whose gateways prove nothing. So this only offers the proof.
+        AddClientProof(builder.Services);
+        return builder;
     }
 
     /// <summary>

@@ -14,8 +14,8 @@ public static partial class RaftReplicationExtensions
 {
     /// <summary>
     /// Encrypts the connections of this client, and proves its token to the gateways of silos with <c>UseRaftClustering</c>. Call it on
-    /// a client that finds the gateways in another way, such as <c>UseStaticClustering</c>. The client's <c>UseRaftClustering</c> and
-    /// <c>AddRaftReplication</c> include it. Can be called more than once.
+    /// a client that finds the gateways in another way, such as <c>UseStaticClustering</c>. The client then refuses a gateway
+    /// that does not encrypt, or does not prove the same token. Can be called more than once.
     /// </summary>
     /// <param name="builder">The client.</param>
     /// <param name="token">
@@ -27,6 +27,7 @@ public static partial class RaftReplicationExtensions
     {
         ArgumentNullException.ThrowIfNull(builder);
         AddClientProof(builder.Services);
+        builder.Configure<RaftGatewayListOptions>(options => options.InsistsOnProof = true);
         if (token is null)
             return builder;
         ArgumentException.ThrowIfNullOrEmpty(token);

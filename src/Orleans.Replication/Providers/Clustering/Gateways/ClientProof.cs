@@ -22,10 +22,10 @@ internal sealed class ClientProof(
     private volatile bool _isRequired;
 
     /// <summary>
-    /// True if an authenticated silo has reported that the gateways require a proof. From then on, the client sends nothing in
-    /// plain text, and refuses a gateway that does not prove the token too.
+    /// True if the application insists on a proof, or if an authenticated silo has reported that the gateways require one. The
+    /// client then sends nothing in plain text, and refuses a gateway that does not prove the token too.
     /// </summary>
-    public bool IsRequired { get => _isRequired; set => _isRequired = value; }
+    public bool IsRequired { get => _isRequired || options.Value.InsistsOnProof; set => _isRequired = value; }
 
     private IReadOnlyList<RpcToken> Tokens =>
         field ??= [RpcTokens.OfClient(options.Value.AccessToken, options.Value.PreviousAccessToken, options.Value.GatewayToken)];
@@ -96,7 +96,8 @@ internal sealed class ClientProof(
     }
 
     private static IOException Unproven(ConnectionContext connection) => new(
-        $"The gateway at {PortLog.PeerOf(connection)} has not proven the token of this client, so it may not belong to the cluster.");
+        $"The gateway at {PortLog.PeerOf(connection)} has not proven the token of this client, so it may not belong to the cluster. "
+        + "Its silo needs UseRaftClustering() and the same token. If it has neither, do not call UseGatewayToken() on the client.");
 
     private sealed record DuplexPipe(PipeReader Input, PipeWriter Output) : IDuplexPipe;
 }

@@ -92,7 +92,7 @@ public sealed class PortProofTests
     }
 
     [Fact]
-    public async Task A_client_uses_a_gateway_that_lacks_the_proof_unless_it_knows_that_the_cluster_requires_it()
+    public async Task A_client_uses_a_gateway_that_lacks_the_proof_unless_its_application_or_its_cluster_requires_it()
     {
         var ports = FreePorts.Take(2);
         var builder = Host.CreateEmptyApplicationBuilder(null);
@@ -100,14 +100,34 @@ public sealed class PortProofTests
 
         await RunAsync(builder, async _ =>
         {
-            await RunAsync(ClientOf(ports[1], WithToken), async client => Assert.Single(await HostsAsync(client)));
+            await RunAsync(ClientOf(ports[1], WithAccess), async client => Assert.Single(await HostsAsync(client)));
 
-            using var informed = ClientOf(ports[1], WithToken).Build();
+            using var insisting = ClientOf(ports[1], client => WithAccess(client.UseGatewayToken(SiloCluster.GatewayToken))).Build();
+            await Assert.ThrowsAsync<Runtime.Messaging.ConnectionFailedException>(() => insisting.StartAsync(Cancelled));
+
+            using var informed = ClientOf(ports[1], WithAccess).Build();
             informed.Services.GetRequiredService<ClientProof>().IsRequired = true;
             await Assert.ThrowsAsync<Runtime.Messaging.ConnectionFailedException>(() => informed.StartAsync(Cancelled));
         });
 
-        static void WithToken(IClientBuilder client) => client.UseGatewayToken(SiloCluster.GatewayToken);
+        static void WithAccess(IClientBuilder client) => client.AddRaftReplication(options =>
+        {
+            options.Seeds = [$"127.0.0.1:{FreePorts.Take(1)[0]}"];
+            options.AccessToken = AccessToken;
+        });
+    }
+
+    [Fact]
+    public async Task A_client_with_a_token_refuses_an_open_gateway_that_proves_another_one()
+    {
+        await using var cluster = await SiloCluster.CreateAsync(1, silo => SiloCluster.AdmitClients(silo
+            .UseRaftClustering(options => options.ServeGateways = true)));
+        var port = cluster.GatewayPort(0);
+
+        using var other = ClientOf(port, client => client.UseGatewayToken("the-token-of-another-cluster")).Build();
+        var refusal = await Assert.ThrowsAsync<Runtime.Messaging.ConnectionFailedException>(() => other.StartAsync(Cancelled));
+
+        Assert.Contains("has not proven the token", refusal.ToString(), StringComparison.Ordinal);
     }
 
     [Fact]
