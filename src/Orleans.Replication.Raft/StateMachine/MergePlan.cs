@@ -11,7 +11,8 @@ namespace Orleans.Replication.Raft.StateMachine;
 /// </remarks>
 /// <param name="start">The files at the start. Later writes do not prolong the merge.</param>
 /// <param name="fileBytes">The size of new files.</param>
-internal sealed class MergePlan(IReadOnlyList<StateFile> start, long fileBytes)
+/// <param name="erases">True if no former value may stay, even if its file has to be rewritten for little space.</param>
+internal sealed class MergePlan(IReadOnlyList<StateFile> start, long fileBytes, bool erases = false)
 {
     public const int LastLevel = Levels - 1;
 
@@ -90,16 +91,18 @@ internal sealed class MergePlan(IReadOnlyList<StateFile> start, long fileBytes)
     }
 
     /// <summary>
-    /// Rewrites some files of the last level once: those with deletions that a reader has needed, and those that are too
-    /// large for a later merge with less space.
+    /// Rewrites some files of the last level once, the smallest first: those with deletions that a reader has needed, and those
+    /// that are too large for a later merge with less space. An erasure also rewrites each file that may have a former value.
     /// </summary>
     private MergeStep? RewriteLeftOver(List<StateFile> last, long maxBytes)
     {
-        _leftOver ??= [.. last.Where(file => file.HasDeletions || file.Bytes > 3 * fileBytes).Select(file => file.Name)];
-        return last.Find(file => file.Bytes <= maxBytes && _leftOver.Contains(file.Name)) is { } next
-            ? new([next], next.Level, fileBytes)
-            : null;
+        _leftOver ??= [.. last.Where(file => file.HasDeletions || file.Bytes > 3 * fileBytes || MustErase(file)).Select(file => file.Name)];
+        var due = last.Where(file => _leftOver.Contains(file.Name) && (file.Bytes <= maxBytes || MustErase(file)));
+        return due.MinBy(file => file.Bytes) is { } next ? new([next], next.Level, fileBytes) : null;
     }
+
+    /// <summary>RocksDB sets the sequence numbers in the last level to 0, unless a reader needs a former value of some key.</summary>
+    private bool MustErase(StateFile file) => erases && file.LastWrite > 0 && IsDue(file);
 }
 
 /// <summary>A file of the database. The writes are RocksDB's sequence numbers.</summary>

@@ -93,12 +93,12 @@ internal sealed partial class SpaceReturn(
     private async Task<bool> TryMergeAsync(CancellationToken cancellationToken)
     {
         await disk.MergeTurn.WaitAsync(cancellationToken).ConfigureAwait(false);
-        _isRequested = false;
+        var erases = Interlocked.Exchange(ref _isRequested, false);
         var merge = Interlocked.Exchange(ref _next, new(TaskCreationOptions.RunContinuationsAsynchronously));
         try
         {
             var (before, cleared) = (state.FileBytes, state.ClearedBytes);
-            await MergeAllAsync(cancellationToken).ConfigureAwait(false);
+            await MergeAllAsync(erases, cancellationToken).ConfigureAwait(false);
             state.NoteMerged(cleared);
             var after = state.LiveFileBytes;
             await snapshots.RenewAsync(cancellationToken).ConfigureAwait(false);
@@ -120,7 +120,7 @@ internal sealed partial class SpaceReturn(
         }
     }
 
-    private async Task MergeAllAsync(CancellationToken cancellationToken)
+    private async Task MergeAllAsync(bool erases, CancellationToken cancellationToken)
     {
         // This flushes the deletions, and frees the log and the files that an earlier merge has left.
         await snapshots.RenewAsync(cancellationToken).ConfigureAwait(false);
@@ -132,7 +132,7 @@ internal sealed partial class SpaceReturn(
             if (disk.FreeBytes - database.FileBytes > keptFree
                 && await CompactAsync(database, step: null, keptFree, cancellationToken).ConfigureAwait(false))
                 return;
-            var plan = new MergePlan(database.ListFiles(), state.Limits.FileBytes);
+            var plan = new MergePlan(database.ListFiles(), state.Limits.FileBytes, erases);
             while (!database.IsReplaced && plan.Next(database.ListFiles(), StepBytes()) is { } step)
                 await RunStepAsync(database, step, cancellationToken).ConfigureAwait(false);
         }

@@ -1,6 +1,9 @@
 using Google.Protobuf;
+using Microsoft.Extensions.Options;
+using Orleans.Configuration;
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Cluster.Shards;
+using Orleans.Replication.Groups;
 using Orleans.Replication.Model;
 using Orleans.Replication.Network.Rpc;
 using Orleans.Replication.Raft;
@@ -19,7 +22,9 @@ internal interface IDeletedKeys
 /// <summary>
 /// Removes deleted and replaced values from the files of all silos. It takes one silo at a time, so that the others keep their speed.
 /// </summary>
-internal sealed class ClusterCompaction(ILocalReplicas host, ISiloTransport transport, IDeletedKeys keys, [SiloClock] TimeProvider time)
+internal sealed class ClusterCompaction(
+    ILocalReplicas host, ISiloTransport transport, IDeletedKeys keys, KnownSets sets, IOptions<RaftReplicationOptions> options,
+    [SiloClock] TimeProvider time)
 {
     /// <summary>A merge can take hours, so the caller receives empty responses meanwhile.</summary>
     private static readonly TimeSpan SignOfLife = TimeSpan.FromSeconds(1);
@@ -85,6 +90,8 @@ internal sealed class ClusterCompaction(ILocalReplicas host, ISiloTransport tran
         // All groups share the log, and "default" never leaves a silo.
         if (groups.Count > 0)
             await TryAsync(() => host.GetGroup(ReplicationGroups.Default).PurgeLogAsync(cancellationToken)).ConfigureAwait(false);
+        if (DescribeCopies(name) is { } copies)
+            result.Problem = $"{result.Problem} {copies}".TrimStart();
         return result;
 
         async Task CountAsync(Task<(long Before, long After)> merge)
@@ -106,6 +113,16 @@ internal sealed class ClusterCompaction(ILocalReplicas host, ISiloTransport tran
                 result.Problem = error.Message;
             }
         }
+    }
+
+    private string? DescribeCopies(string name)
+    {
+        // The folder of a shard can exist for a moment without its replica.
+        var copies = FormerCopies.Find(options.Value.DataDirectory, name, group => host.Find(group) is not null || sets.IsShard(group));
+        return copies.Count == 0
+            ? null
+            : $"These former copies may still have deleted values: {string.Join(", ", copies.Select(copy => $"'{copy}'"))}. "
+                + "A running backup deletes its own. Delete the others if you no longer need them. Then repeat the command.";
     }
 
     /// <summary>A replica that lags behind a deletion would keep the value. A feed would keep the key.</summary>

@@ -67,6 +67,50 @@ public sealed class MergePlanTests : IDisposable
         }
     }
 
+    /// <param name="maxBytes">With 1, the file is too large for a step.</param>
+    [Theory]
+    [InlineData(false, StepBytes)]
+    [InlineData(false, 1)]
+    [InlineData(true, 1)]
+    public void An_erasure_rewrites_a_file_of_the_last_level_that_kept_a_value_for_a_reader(bool deletes, int maxBytes)
+    {
+        byte[] key = [1];
+        var secret = Guid.NewGuid().ToByteArray();
+        var database = Database.Open(_folder, mayCompact: false);
+        try
+        {
+            Write(batch => batch.Put(key, secret));
+            using (database.CreateSnapshot())
+            {
+                Write(batch => _ = deletes ? batch.Delete(key) : batch.Put(key, key));
+                Assert.True(database.TryMerge(new(database.ListFiles(), MergePlan.LastLevel, FileBytes)));
+            }
+
+            Assert.True(HasSecret());
+            var plan = new MergePlan(database.ListFiles(), FileBytes, erases: true);
+            while (plan.Next(database.ListFiles(), maxBytes) is { } step)
+                Assert.True(database.TryMerge(step));
+
+            Assert.False(HasSecret());
+            Assert.Null(new MergePlan(database.ListFiles(), FileBytes, erases: true).Next(database.ListFiles(), maxBytes));
+        }
+        finally
+        {
+            database.Release();
+        }
+
+        bool HasSecret() => database.ListFiles()
+            .Any(file => File.ReadAllBytes(Path.Combine(_folder, Path.GetFileName(file.Name))).AsSpan().IndexOf(secret) >= 0);
+
+        void Write(Action<WriteBatch> change)
+        {
+            using var batch = new WriteBatch();
+            change(batch);
+            database.Write(batch);
+            database.Flush();
+        }
+    }
+
     [Theory]
     [InlineData(1L << 20, 1L << 38)]
     [InlineData(64L << 20, 1L << 41)]

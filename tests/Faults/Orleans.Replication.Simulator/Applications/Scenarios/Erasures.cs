@@ -55,6 +55,29 @@ internal static class Erasures
         await world.Users.CheckAsync(wakesAll: true);
     }
 
+    [Scenario]
+    public static async Task Compact_names_each_former_copy_and_deletes_none(Simulation sim)
+    {
+        var world = new ApplicationWorld(sim, Settings.Default(sim), [Kind.Named("stored")]);
+        await world.StartAsync();
+        string[] names =
+        [
+            "before-20300101T000000000Z", "set-aside-1", "restoring-1", "backup-copies/default+1", "groups/default.before-1",
+            "groups/default/quarantine-1", "groups/retired",
+        ];
+        var data = world.Deployment.Silos[^1].Machine.Folder;
+        var copies = Array.ConvertAll(names, name => Directory.CreateDirectory(Path.Combine(data, name)).FullName);
+        Directory.CreateDirectory(Path.Combine(data, "uploads"));
+
+        var all = await world.Terminal.RunAsync("compact");
+        var one = await world.Terminal.RunAsync("compact --group default");
+
+        sim.Require(all.ExitCode == Cli.ExitCodes.NotDone && copies.All(all.Says) && copies.All(Directory.Exists), $"{all}");
+        sim.Require(copies.SkipLast(1).All(one.Says) && !one.Says(copies[^1]), $"{one}");
+        Array.ForEach(copies, Directory.Delete);
+        await world.Terminal.RequireAsync("compact");
+    }
+
     /// <summary>Returns the files of all machines that contain a text.</summary>
     public static List<string> Search(Simulation sim, string text) =>
     [
