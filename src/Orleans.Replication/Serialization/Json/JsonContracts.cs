@@ -169,6 +169,9 @@ internal sealed class JsonContracts : DefaultContractResolver
 
     private void TakeOverReads(JsonContract contract, JsonProbe probe)
     {
+        if (contract is JsonLinqContract)
+            _internals.SetLastConverter(contract, TokenWriter.Instance);
+
         // Our own converters only prepare the serializer for the value inside.
         if (contract is not JsonContainerContract { InternalConverter: null }
             || contract.Converter?.GetType().Assembly == typeof(JsonContracts).Assembly)

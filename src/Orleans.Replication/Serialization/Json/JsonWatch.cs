@@ -24,6 +24,9 @@ internal static class JsonWatch
     [field: ThreadStatic]
     public static bool IsChecking { get; private set; }
 
+    /// <summary>True if the rest of the value is left out (<see cref="MayGoDeeper"/>).</summary>
+    public static bool IsCut => _finding == Finding.Cut;
+
     /// <summary>Decodes a value that can still be refused. This also fails if a setter refuses a stored default.</summary>
     public static T Check<T>(Func<T> read)
     {
@@ -70,7 +73,7 @@ internal static class JsonWatch
     {
         if (_finding != Finding.NotWatched && !RuntimeHelpers.TryEnsureSufficientExecutionStack())
             _finding = Finding.Cut;
-        return _finding != Finding.Cut;
+        return !IsCut;
     }
 
     /// <summary>True if the JSON has more levels than the usual settings read.</summary>

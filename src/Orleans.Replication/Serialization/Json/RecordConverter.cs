@@ -15,12 +15,18 @@ namespace Orleans.Replication.Serialization.Json;
 internal sealed class RecordConverter(JsonContracts contracts, SharedObjects shared, JsonInternals internals, JsonConverter? own)
     : JsonConverter
 {
-    public override bool CanWrite => own is { CanWrite: true };
+    /// <summary>Newtonsoft.Json asks this before each object and collection. So the write can end here if the stack is nearly full.</summary>
+    public override bool CanWrite => !JsonWatch.MayGoDeeper() || own is { CanWrite: true };
 
     public override bool CanConvert(Type objectType) => true;
 
-    public override void WriteJson(JsonWriter writer, object? value, JsonSerializer serializer) =>
-        own!.WriteJson(writer, value, serializer);
+    public override void WriteJson(JsonWriter writer, object? value, JsonSerializer serializer)
+    {
+        if (JsonWatch.IsCut)
+            writer.WriteNull();
+        else
+            own!.WriteJson(writer, value, serializer);
+    }
 
     public override object? ReadJson(JsonReader reader, Type objectType, object? existingValue, JsonSerializer serializer)
     {

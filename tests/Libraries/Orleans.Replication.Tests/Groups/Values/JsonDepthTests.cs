@@ -1,6 +1,9 @@
+using System.Text;
 using CsCheck;
+using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Options;
 using Newtonsoft.Json;
+using Newtonsoft.Json.Linq;
 using Orleans.Replication.Serialization.Json;
 using Orleans.Replication.Serialization.Values;
 using Orleans.Serialization;
@@ -23,11 +26,37 @@ public sealed class JsonDepthTests
         Assert.Throws<ArgumentException>(() => writer.Write(Chain(limit + 1, ""), "It"));
     }
 
+    [Theory, InlineData("list"), InlineData("array"), InlineData("dictionary"), InlineData("tuple"), InlineData("tree"), InlineData("token")]
+    public void A_value_that_is_too_deep_for_the_stack_is_refused_and_the_next_one_is_written(string kind)
+    {
+        var writer = new ProviderValues(Contracts());
+
+        Assert.Contains("stack", Assert.Throws<ArgumentException>(() => writer.Write(Nested(100_000), "It")).Message, StringComparison.Ordinal);
+
+        Assert.Equal(Plain().Serialize(Nested(5)).ToString(), Encoding.UTF8.GetString(writer.Write(Nested(5), "It").Span));
+
+        List<object?> Nested(int levels) => [Enumerable.Range(0, levels).Aggregate((object?)null, (inner, level) => kind switch
+        {
+            "list" => new List<object?> { inner },
+            "array" => new[] { inner },
+            "dictionary" => new Dictionary<string, object?> { ["a"] = inner },
+            "tuple" => (level, inner),
+            "tree" => new Tree { (Tree?)inner },
+            _ => level % 2 == 0 ? new JObject { ["a"] = (JToken?)inner, ["b"] = 1.5 } : new JArray("text", inner!),
+        })];
+    }
+
     [Fact]
     public void Brackets_and_quotes_in_texts_do_not_count_as_levels() => Gen.Select(Gen.Int[60, 68], Gen.String["{}[]\\\"a"]).Sample(
         (levels, text) => JsonWatch.IsDeep(new BinaryData(JsonConvert.SerializeObject(Chain(levels, text)))) == levels > 64);
 
+    private static JsonGrainStorageSerializer Plain() => new(new(Options.Create(new OrleansJsonSerializerOptions())));
+
+    private static IGrainStorageSerializer Contracts() => JsonContracts.AddTo(Plain(), new(NullLoggerFactory.Instance), new(NullLoggerFactory.Instance));
+
     private static Link? Chain(int levels, string text) => levels == 0 ? null : new(text, Chain(levels - 1, text));
+
+    internal sealed class Tree : List<Tree?>;
 
     internal sealed record Link(string Text, Link? Next);
 }
