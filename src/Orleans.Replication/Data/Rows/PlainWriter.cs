@@ -14,8 +14,11 @@ namespace Orleans.Replication.Data;
 /// </remarks>
 internal sealed class PlainWriter(PlainShapes shapes)
 {
-    /// <summary>A shared object is written at each of its places, so a small state can give a row of any size.</summary>
-    public const int MaxRowBytes = 256 << 20;
+    /// <summary>
+    /// A shared object is written at each of its places, so a small state can give a row of any size. A row waits in memory, so
+    /// it may take a third of the heap at most.
+    /// </summary>
+    private static readonly long MaxRowBytes = Math.Min(256 << 20, GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 3);
 
     private static readonly JsonDocumentOptions Deep = new() { MaxDepth = 1000 };
 
@@ -41,6 +44,7 @@ internal sealed class PlainWriter(PlainShapes shapes)
     /// <exception cref="NotSupportedException">The value has a cycle, or is too large.</exception>
     public void Write(object? value, Type declared, ColumnType? column)
     {
+        RequireRoom();
         if (value is null)
         {
             _json.WriteNullValue();
@@ -62,8 +66,6 @@ internal sealed class PlainWriter(PlainShapes shapes)
     public void Write(object value, PlainShape shape, Type declared, ColumnType? column)
     {
         RuntimeHelpers.EnsureSufficientExecutionStack();
-        if (_json.BytesCommitted + _json.BytesPending - _start > MaxRowBytes)
-            throw new NotSupportedException($"Its row has more than {MaxRowBytes >> 20} MiB.");
 
         // Columns have a limited depth, so only JSON can go round in a cycle.
         if (column is null && !_path.Add(value))
@@ -94,6 +96,12 @@ internal sealed class PlainWriter(PlainShapes shapes)
             return false;
         var shortest = number.GetDouble().ToString("R", CultureInfo.InvariantCulture);
         return !decimal.TryParse(shortest, NumberStyles.Float, CultureInfo.InvariantCulture, out var read) || read != exact;
+    }
+
+    private void RequireRoom()
+    {
+        if (_json.BytesCommitted + _json.BytesPending - _start > MaxRowBytes)
+            throw new NotSupportedException($"Its row has more than {MaxRowBytes >> 20} MiB.");
     }
 
     private void WriteParts(object value, PlainShape shape, Type declared, ColumnType? column)

@@ -1,4 +1,3 @@
-using System.Buffers;
 using System.Text.Json;
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Groups;
@@ -10,8 +9,6 @@ namespace Orleans.Replication.Data;
 /// <param name="services">The silo's services.</param>
 internal sealed class TableExport(DataMap map, DataRoutes routes, IDeclaredStates declared, IServiceProvider services)
 {
-    private const int ChunkBytes = 128 << 10;
-
     private readonly HashSet<(string Group, long Counter)> _moments = [];
 
     /// <summary>Writes a line for each state that was acknowledged before the call, and is not cleared.</summary>
@@ -47,26 +44,20 @@ internal sealed class TableExport(DataMap map, DataRoutes routes, IDeclaredState
         var columns = rows.CreateColumns();
         var decode = table.OpenDecoder(services);
         var reply = new DataReply { Rows = new() };
-        var lines = new ArrayBufferWriter<byte>(2 * ChunkBytes);
+        var lines = new RowBuffer(destination);
         using var json = new Utf8JsonWriter(lines, StateRows.WriterOptions with { SkipValidation = true });
         await foreach (var (entry, layout, _, record) in records.ConfigureAwait(false))
         {
             if (layout.IsCleared(record.Value))
                 continue;
             var state = await rows.DecodeAsync(decode, entry.Grain, record, cancellationToken).ConfigureAwait(false);
-            json.Reset();
             rows.WriteRow(json, entry.Grain, state, columns);
-            json.Flush();
-            lines.Write("\n"u8);
             reply.Entries++;
-            reply.Rows.LongestRowBytes = Math.Max(reply.Rows.LongestRowBytes, json.BytesCommitted);
-            if (lines.WrittenCount < ChunkBytes)
-                continue;
-            await destination.WriteAsync(lines.WrittenMemory, cancellationToken).ConfigureAwait(false);
-            lines.ResetWrittenCount();
+            reply.Rows.LongestRowBytes = Math.Max(reply.Rows.LongestRowBytes, json.BytesCommitted + json.BytesPending);
+            await lines.EndRowAsync(json, cancellationToken).ConfigureAwait(false);
         }
 
-        await destination.WriteAsync(lines.WrittenMemory, cancellationToken).ConfigureAwait(false);
+        await lines.FlushAsync(cancellationToken).ConfigureAwait(false);
         reply.Rows.Columns.AddRange(columns);
         return reply;
     }

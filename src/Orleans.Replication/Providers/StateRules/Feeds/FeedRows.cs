@@ -1,4 +1,3 @@
-using System.Buffers;
 using System.Text.Json;
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Data;
@@ -24,29 +23,26 @@ internal sealed class FeedRows(IReplicationHost host, RuleSurvey survey, FeedRea
         var named = new StateTable { GrainType = page.Source.GrainType.ToString(), StateName = page.Source.StateName };
         var table = new StateTables(map, declared, services).Open(named)
             ?? throw new RpcException(FailureKind.Rejected, $"Feed '{request.Feed}' has the {page.Source}. {named.Problem}");
-        var lines = await ToLinesAsync(table, page, cancellationToken).ConfigureAwait(false);
-        await destination.WriteAsync(lines, cancellationToken).ConfigureAwait(false);
+        await WriteLinesAsync(table, page, destination, cancellationToken).ConfigureAwait(false);
         return new() { Entries = page.Changes.Count, Changes = new() { Cursor = page.Cursor, StartsOver = page.StartsOver, IsAtEnd = page.IsAtEnd } };
     }
 
-    private async Task<ReadOnlyMemory<byte>> ToLinesAsync(ReadableTable table, StoredChanges page, CancellationToken cancellationToken)
+    private async Task WriteLinesAsync(ReadableTable table, StoredChanges page, Stream destination, CancellationToken cancellationToken)
     {
         var rows = StateRows.Open(table.Source, table.StateType, services);
         var decode = table.OpenDecoder(services);
-        var lines = new ArrayBufferWriter<byte>();
+        var lines = new RowBuffer(destination);
         using var json = new Utf8JsonWriter(lines, StateRows.WriterOptions);
         foreach (var (grain, record) in page.Changes)
         {
             var state = await rows.DecodeAsync(decode, grain, record, cancellationToken).ConfigureAwait(false);
-            json.Reset();
             if (state is null)
                 rows.WriteDeletion(json, grain);
             else
                 rows.WriteRow(json, grain, state);
-            json.Flush();
-            lines.Write("\n"u8);
+            await lines.EndRowAsync(json, cancellationToken).ConfigureAwait(false);
         }
 
-        return lines.WrittenMemory;
+        await lines.FlushAsync(cancellationToken).ConfigureAwait(false);
     }
 }
