@@ -1,6 +1,10 @@
+using System.Reflection;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
+using Orleans.Replication.Raft;
+using Orleans.Replication.Serialization.Classes;
 using Orleans.Runtime;
 using Orleans.Runtime.Messaging;
 using Orleans.Storage;
@@ -8,8 +12,17 @@ using Orleans.Storage;
 namespace Orleans.Replication.Dashboard;
 
 /// <summary>Turns the error of a write into a status code that states whether the write has happened.</summary>
-internal static class FailureFilter
+/// <remarks>
+/// The message of an error can have a stored value or the address of a silo. So outside Development, the caller gets it only
+/// if the application has thrown an exception type of its own.
+/// </remarks>
+internal static partial class FailureFilter
 {
+    private const string LogCategory = "Orleans.Replication.StatusCodes";
+
+    private static readonly Assembly[] Product =
+        [typeof(ReplicationException).Assembly, typeof(StoredMembers).Assembly, typeof(RaftException).Assembly];
+
     public static async ValueTask<object?> InvokeAsync(EndpointFilterInvocationContext context, EndpointFilterDelegate next)
     {
         var lifetime = context.HttpContext.RequestServices.GetRequiredService<IHostApplicationLifetime>();
@@ -21,7 +34,12 @@ internal static class FailureFilter
         }
         catch (Exception error) when (StatusOf(error) is { } status)
         {
-            return Problem(context, error.Message, status);
+            var services = context.HttpContext.RequestServices;
+            if (services.GetService<IHostEnvironment>()?.IsDevelopment() == true || IsOwn(FindThrownType(error)))
+                return Problem(context, error.Message, status);
+            if (services.GetService<ILoggerFactory>()?.CreateLogger(LogCategory) is { } logger)
+                LogAnswered(logger, error, status);
+            return Problem(context, TextOf(status), status);
         }
     }
 
@@ -46,10 +64,31 @@ internal static class FailureFilter
         && !rejection.IsCausedBy<ArgumentException>() && !rejection.IsCausedBy<InvalidOperationException>()
         && !rejection.IsCausedBy<OverflowException>() && !rejection.IsCausedBy<FormatException>();
 
+    /// <summary>Only the name of an operation's exception leaves the leader. Returns null if this process lacks the type.</summary>
+    private static Type? FindThrownType(Exception error) => error is OperationRejectedException { ErrorType: [_, ..] name }
+        ? AppDomain.CurrentDomain.GetAssemblies().Select(assembly => assembly.GetType(name.Split('[')[0])).FirstOrDefault(type => type is not null)
+        : error.GetType();
+
+    /// <summary>An assembly that is signed with another key than the program is a library, such as a parser or a driver.</summary>
+    private static bool IsOwn(Type? type) => type is not null && StoredMembers.IsOfApplication(type) && !Product.Contains(type.Assembly)
+        && (type.Assembly.GetName().GetPublicKeyToken() is not [_, ..] key
+            || key.SequenceEqual(Assembly.GetEntryAssembly()?.GetName().GetPublicKeyToken() ?? []));
+
+    private static string TextOf(int status) => status switch
+    {
+        StatusCodes.Status400BadRequest => "The request was rejected. Nothing was written.",
+        StatusCodes.Status409Conflict => "The data has changed meanwhile. Nothing was written.",
+        StatusCodes.Status503ServiceUnavailable => "The service is unavailable. Nothing was written. Retry later.",
+        _ => "The request was not answered in time. Its write may have happened.",
+    };
+
     private static IResult Problem(EndpointFilterInvocationContext context, string reason, int status)
     {
         if (status == StatusCodes.Status503ServiceUnavailable)
             context.HttpContext.Response.Headers.RetryAfter = "1";
         return Results.Problem(reason, statusCode: status);
     }
+
+    [LoggerMessage(Level = LogLevel.Debug, Message = "A request was answered with the status {Status}, and without this reason.")]
+    private static partial void LogAnswered(ILogger logger, Exception exception, int status);
 }

@@ -63,16 +63,18 @@ public static class ReplicationWebExtensions
     /// <summary>
     /// Answers a failed write with a status code. After 400, 409 or 503, nothing was written. After 504, that is unknown.
     /// If a request has several writes, the earlier ones have happened. While the application starts or stops, the answer is 503.
+    /// Outside Development, the answer has the message of an exception only if its type is one of the application.
     /// </summary>
     /// <param name="endpoints">An endpoint or a route group.</param>
     public static TBuilder WithReplicationStatusCodes<TBuilder>(this TBuilder endpoints)
         where TBuilder : IEndpointConventionBuilder => endpoints.AddEndpointFilter(FailureFilter.InvokeAsync);
 
     /// <summary>Runs the application until it is stopped. Unlike with <c>RunAsync</c>, a stop during the start is no crash.</summary>
-    /// <param name="app">The application. It is disposed after its stop.</param>
+    /// <param name="app">The application. It is disposed at the end, also after an error.</param>
     public static async Task RunSiloAsync(this WebApplication app)
     {
         ArgumentNullException.ThrowIfNull(app);
+        await using var disposing = app.ConfigureAwait(false);
         var stopping = app.Lifetime.ApplicationStopping;
         try
         {
@@ -85,7 +87,6 @@ public static class ReplicationWebExtensions
         }
 
         await app.WaitForShutdownAsync(CancellationToken.None).ConfigureAwait(false);
-        await app.DisposeAsync().ConfigureAwait(false);
     }
 
     private static void UseTokenOnLoopback(RaftReplicationOptions options, string file)
