@@ -5,7 +5,7 @@ namespace Reporting;
 
 /// <summary>
 /// Keeps the table <c>tickets</c> equal to the stored states. Each page and its cursor are one transaction, so a crash loses nothing.
-/// Each silo runs a copier. They take turns, through the lock on the cursor's row.
+/// Each silo runs a copier. Of those that have read from the same cursor, only the first stores its page.
 /// </summary>
 internal sealed partial class TicketCopier(IStateFeeds feeds, NpgsqlDataSource database, ILogger<TicketCopier> logger) : BackgroundService
 {
@@ -14,6 +14,8 @@ internal sealed partial class TicketCopier(IStateFeeds feeds, NpgsqlDataSource d
         CREATE TABLE IF NOT EXISTS feed_cursors (feed text PRIMARY KEY, cursor text);
         INSERT INTO feed_cursors VALUES ('tickets', NULL) ON CONFLICT DO NOTHING;
         """;
+
+    private const string MoveCursor = "UPDATE feed_cursors SET cursor = $1 WHERE feed = 'tickets' AND coalesce(cursor, '') = $2";
 
     private const string Upsert = "INSERT INTO tickets VALUES ($1, $2, $3) ON CONFLICT (id) DO UPDATE SET title = $2, cost = $3";
 
@@ -41,12 +43,20 @@ internal sealed partial class TicketCopier(IStateFeeds feeds, NpgsqlDataSource d
 
     private async Task CopyPageAsync(CancellationToken cancellationToken)
     {
-        await using var connection = await database.OpenConnectionAsync(cancellationToken);
-        await using var transaction = await connection.BeginTransactionAsync(cancellationToken);
-        await using var readCursor = new NpgsqlCommand("SELECT cursor FROM feed_cursors WHERE feed = 'tickets' FOR UPDATE", connection);
+        await using var readCursor = database.CreateCommand("SELECT cursor FROM feed_cursors WHERE feed = 'tickets'");
         var cursor = await readCursor.ExecuteScalarAsync(cancellationToken) as string;
 
+        // This can wait for seconds, so it holds neither a lock nor a connection.
         var page = await feeds.ReadAsync(TicketGrain.Feed, cursor, cancellationToken);
+
+        await using var connection = await database.OpenConnectionAsync(cancellationToken);
+        await using var transaction = await connection.BeginTransactionAsync(cancellationToken);
+        await using var moveCursor = new NpgsqlCommand(MoveCursor, connection)
+        {
+            Parameters = { new() { Value = page.Cursor }, new() { Value = cursor ?? "" } },
+        };
+        if (await moveCursor.ExecuteNonQueryAsync(cancellationToken) == 0)
+            return;
 
         await using var batch = new NpgsqlBatch(connection);
         if (page.StartsOver)
@@ -60,8 +70,8 @@ internal sealed partial class TicketCopier(IStateFeeds feeds, NpgsqlDataSource d
                 Add(Upsert, id, ToText(change.State.Title), change.State.Cost);
         }
 
-        Add("UPDATE feed_cursors SET cursor = $1 WHERE feed = 'tickets'", page.Cursor);
-        await batch.ExecuteNonQueryAsync(cancellationToken);
+        if (batch.BatchCommands.Count > 0)
+            await batch.ExecuteNonQueryAsync(cancellationToken);
         await transaction.CommitAsync(cancellationToken);
 
         void Add(string sql, params object[] values)
