@@ -15,15 +15,20 @@ internal sealed class SiloCluster : IAsyncDisposable
     private readonly Func<IEnumerable<int>> _database;
     private readonly IHost _client;
 
-    private SiloCluster(List<SiloProcess> silos, IReadOnlyList<int> gatewayPorts, Func<IEnumerable<int>> database)
+    private SiloCluster(List<SiloProcess> silos, IReadOnlyList<BenchSilo> plan, Func<IEnumerable<int>> database)
     {
         _silos = silos;
         _database = database;
         var builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.UseOrleansClient(client => client
-            .UseStaticClustering([.. gatewayPorts.Select(port => new IPEndPoint(IPAddress.Loopback, port))])
-            .UseGatewayToken(BenchSilo.GatewayToken)
-            .Configure<ClusterOptions>(options => (options.ClusterId, options.ServiceId) = (BenchSilo.Cluster, BenchSilo.Cluster)));
+        builder.UseOrleansClient(client =>
+        {
+            client.UseStaticClustering([.. plan.Select(silo => new IPEndPoint(IPAddress.Loopback, silo.GatewayPort))])
+                .Configure<ClusterOptions>(options => (options.ClusterId, options.ServiceId) = (BenchSilo.Cluster, BenchSilo.Cluster));
+
+            // The gateways of the other clustering providers prove no token.
+            if (plan[0].Store is not (SiloStore.Redis or SiloStore.PostgreSql))
+                client.UseGatewayToken(BenchSilo.GatewayToken);
+        });
         _client = builder.Build();
     }
 
@@ -40,7 +45,7 @@ internal sealed class SiloCluster : IAsyncDisposable
     public static async Task<SiloCluster> StartAsync(
         IReadOnlyList<BenchSilo> silos, IReadOnlyDictionary<string, string> environment, Func<IEnumerable<int>> database, CancellationToken cancellationToken)
     {
-        var cluster = new SiloCluster([.. silos.Select(silo => SiloProcess.Start(silo, environment))], [.. silos.Select(silo => silo.GatewayPort)], database);
+        var cluster = new SiloCluster([.. silos.Select(silo => SiloProcess.Start(silo, environment))], silos, database);
         try
         {
             await Task.WhenAll(cluster._silos.Select(silo => silo.WaitUntilStartedAsync(cancellationToken)));

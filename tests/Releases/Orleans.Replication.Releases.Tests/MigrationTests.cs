@@ -183,6 +183,7 @@ public sealed partial class MigrationTests : IDisposable
         var (exitCode, text) = await Tool.RunAsync(["migrate", Backup, "--from", .. folders]);
         Assert.True(exitCode == 1 && text.Contains(reason, StringComparison.Ordinal), $"Exit code {exitCode}: {text}");
         Assert.Empty(Directory.GetFileSystemEntries(_data["."], "migrated*"));
+        Assert.Empty(Directory.GetFileSystemEntries(_data["."], "orleans-scratch-*"));
     }
 
     /// <summary>Returns the name, mode, time and content of every file and folder.</summary>

@@ -100,6 +100,7 @@ public sealed class ShardRestoreTests : IAsyncLifetime
         var failed = await AskUntilAsync(run => run.ExitCode == 0 || run.Errors.Contains("No backup was created", StringComparison.Ordinal), "backup", _cluster["incomplete"], "--set", "orders", "--timeout", "3");
         Assert.Equal(4, failed.ExitCode);
         Assert.Empty(Directory.GetFileSystemEntries(_cluster[""], "incomplete*"));
+        Assert.Empty(Directory.GetFileSystemEntries(_cluster[""], "orleans-scratch-*"));
 
         await Silos[3].StopAsync(Cancelled);
         await RestoreAsync([Silos[3]]);
