@@ -6,7 +6,6 @@ using System.Runtime.CompilerServices;
 using System.Security.Cryptography;
 using System.Text;
 using Orleans.Replication.Serialization.Classes;
-using Orleans.Replication.Serialization.Contracts;
 
 namespace Orleans.Replication.Providers.Journals;
 
@@ -121,7 +120,7 @@ internal sealed class ViewCode
                 && (!owner.IsGenericType || Derives(other.DeclaringType, owner))));
         }
 
-        var steps = SkippedInitializers.Read(method).Select(step => $"{step.Name} {Describe(method, step.Code, step.Operand.Span)}");
+        var steps = Instruction.Read(method).Select(step => $"{step.Name} {Describe(method, step.Code, step.Operand.Span)}");
         var caught = method.GetMethodBody()?.ExceptionHandlingClauses.Where(clause => clause.Flags == ExceptionHandlingClauseOptions.Clause);
         return $"{NameOf(method)} {string.Join(' ', steps)} {string.Join(' ', caught?.Select(clause => clause.CatchType) ?? [])}";
 

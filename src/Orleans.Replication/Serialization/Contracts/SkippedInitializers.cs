@@ -12,9 +12,6 @@ namespace Orleans.Replication.Serialization.Contracts;
 /// </summary>
 internal static class SkippedInitializers
 {
-    private static readonly Dictionary<short, OpCode> Codes = typeof(OpCodes).GetFields()
-        .Select(field => (OpCode)field.GetValue(null)!).ToDictionary(code => code.Value);
-
     /// <summary>Returns the <see cref="MemberNames.Loose"/> names of the members that start with another value than 0 or null.</summary>
     public static HashSet<string> In(Type type, KnownClasses classes)
     {
@@ -46,7 +43,7 @@ internal static class SkippedInitializers
     private static IEnumerable<string> InitializedBy(ConstructorInfo constructor)
     {
         List<Instruction>? value = null;
-        foreach (var step in Read(constructor))
+        foreach (var step in Instruction.Read(constructor))
         {
             if (step.Code == OpCodes.Ldarg_0)
             {
@@ -103,42 +100,4 @@ internal static class SkippedInitializers
 
     private static MemberInfo? Resolve(ConstructorInfo constructor, Instruction step) => constructor.Module.ResolveMember(
         BinaryPrimitives.ReadInt32LittleEndian(step.Operand.Span), constructor.DeclaringType!.GenericTypeArguments, null);
-
-    /// <summary>The instructions of ECMA-335, partition III.</summary>
-    public static IEnumerable<Instruction> Read(MethodBase method)
-    {
-        var code = method.GetMethodBody()?.GetILAsByteArray() ?? [];
-        for (var at = 0; at < code.Length;)
-        {
-            var next = Codes[code[at] == 0xFE ? BinaryPrimitives.ReadInt16BigEndian(code.AsSpan(at)) : code[at]];
-            at += next.Size;
-            var length = next.OperandType switch
-            {
-                OperandType.InlineNone => 0,
-                OperandType.ShortInlineBrTarget or OperandType.ShortInlineI or OperandType.ShortInlineVar => 1,
-                OperandType.InlineVar => 2,
-                OperandType.InlineI8 or OperandType.InlineR => 8,
-                OperandType.InlineSwitch => 4 + (4 * BinaryPrimitives.ReadInt32LittleEndian(code.AsSpan(at))),
-                _ => 4,
-            };
-            yield return new(next, code.AsMemory(at, length));
-            at += length;
-        }
-    }
-
-    public readonly record struct Instruction(OpCode Code, ReadOnlyMemory<byte> Operand)
-    {
-        public string Name => Code.Name!;
-
-        public bool IsCall => Code == OpCodes.Call || Code == OpCodes.Callvirt;
-
-        /// <summary>The position of the parameter that it loads, from 1; null for another instruction.</summary>
-        public int? Argument => Name switch
-        {
-            "ldarg.1" or "ldarg.2" or "ldarg.3" => Name[^1] - '0',
-            "ldarg.s" or "ldarga.s" => Operand.Span[0],
-            "ldarg" or "ldarga" => BinaryPrimitives.ReadUInt16LittleEndian(Operand.Span),
-            _ => null,
-        };
-    }
 }
