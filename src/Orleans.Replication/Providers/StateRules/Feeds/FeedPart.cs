@@ -65,13 +65,6 @@ internal sealed record FeedPart
         ? this
         : this with { Entries = Entries[..count], Next = Next with { After = Entries[count].Index - 1 } };
 
-    /// <summary>Returns the nearest count for <see cref="Take"/> that is not higher. It takes at least the first index.</summary>
-    public int RoundDown(int count)
-    {
-        var start = Entries.FindIndex(entry => entry.Index == Entries[count].Index);
-        return start > 0 ? start : Entries.FindLastIndex(entry => entry.Index == Entries[0].Index) + 1;
-    }
-
     private static RecordRange[] RangesOf(FeedKeys keys, FeedPosition? from, int limit, long through)
     {
         var states = keys.States(from?.After ?? 0, through) with { MaxRecords = limit };

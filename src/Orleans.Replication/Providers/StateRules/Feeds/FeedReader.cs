@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.IO.Hashing;
+using System.Text;
 using Microsoft.Extensions.Logging;
 using Orleans.Replication.Data;
 using Orleans.Replication.Groups;
@@ -86,25 +87,33 @@ internal sealed partial class FeedReader(DataRoutes routes, StatePlaces places, 
         }
     }
 
-    /// <summary>Reads the records of the entries. Shortens the parts whose states are too large for one page.</summary>
+    /// <summary>
+    /// Reads the records of the entries. The shards share the bytes of the page: in turns, each adds the states of its next command.
+    /// Shortens the parts that have not fitted.
+    /// </summary>
+    /// <param name="first">The shard with the first turn. Only that turn may exceed the page.</param>
     private static async Task<List<(GrainId, ScannedRecord)>> FetchAsync(
-        StateSource source, List<IGroupClient> groups, FeedPart[] parts, CancellationToken cancellationToken)
+        StateSource source, List<IGroupClient> groups, FeedPart[] parts, int first, CancellationToken cancellationToken)
     {
-        var changes = new IEnumerable<(GrainId, ScannedRecord)>[parts.Length];
-        await groups.ForEachAsync(ReadAsync, cancellationToken).ConfigureAwait(false);
-        return [.. changes.SelectMany(ofGroup => ofGroup)];
+        var entries = (
+            from shard in Enumerable.Range(0, parts.Length)
+            from command in parts[shard].Entries.GroupBy(entry => entry.Index).Index()
+            from entry in command.Item
+            let turn = (command.Index * parts.Length) + ((shard - first + parts.Length) % parts.Length)
+            orderby turn
+            select (Turn: turn, Shard: shard, entry.Grain)).ToList();
+        var fetch = StateFetch.From(source, groups, groups.Zip(parts).ToDictionary(one => one.First, one => one.Second.Counter));
+        var (records, count) = await StateFetch
+            .FitAsync(fetch, entries.ConvertAll(entry => entry.Grain), StateFetch.PageBytes, RoundToTurn, cancellationToken)
+            .ConfigureAwait(false);
+        var taken = entries.Take(count).CountBy(entry => entry.Shard).ToDictionary();
+        for (var shard = 0; shard < parts.Length; shard++)
+            parts[shard] = parts[shard].Take(taken.GetValueOrDefault(shard));
+        return [.. parts.SelectMany(part => part.Entries).Select(entry => (entry.Grain, records.GetValueOrDefault(entry.Grain)))];
 
-        async Task ReadAsync(IGroupClient group, CancellationToken stop)
-        {
-            var shard = groups.IndexOf(group);
-            var part = parts[shard];
-            var fetch = StateFetch.From(source, [group], new() { [group] = part.Counter });
-            var grains = part.Entries.ConvertAll(entry => entry.Grain);
-            var (records, count) = await StateFetch.FitAsync(fetch, grains, StateFetch.PageBytes / groups.Count, part.RoundDown, stop)
-                .ConfigureAwait(false);
-            parts[shard] = part.Take(count);
-            changes[shard] = grains.Take(count).Select(grain => (grain, records.GetValueOrDefault(grain)));
-        }
+        int RoundToTurn(int fitting) => entries.FindIndex(entry => entry.Turn == entries[fitting].Turn) is > 0 and var start
+            ? start
+            : entries.FindLastIndex(entry => entry.Turn == entries[0].Turn) + 1;
     }
 
     /// <summary>Reads a page. Repeats that for some seconds while the feed is not ready, or its states are moving.</summary>
@@ -158,7 +167,9 @@ internal sealed partial class FeedReader(DataRoutes routes, StatePlaces places, 
             parts = await ReadPartsAsync(feed, groups, cursor: null, cancellationToken).ConfigureAwait(false);
         }
 
-        var changes = await FetchAsync(feed.Source, groups, parts, cancellationToken).ConfigureAwait(false);
+        // The first turn changes with the cursor, so a shard with large and busy states cannot keep the others waiting.
+        var first = (int)(XxHash32.HashToUInt32(Encoding.UTF8.GetBytes(text ?? "")) % groups.Count);
+        var changes = await FetchAsync(feed.Source, groups, parts, first, cancellationToken).ConfigureAwait(false);
         var next = new FeedCursor(HistoryOf(groups, parts), Array.ConvertAll(parts, part => part.Next));
         var isAtEnd = Array.TrueForAll(parts, part => part.Next.After == part.Counter);
         return new(

@@ -230,6 +230,30 @@ internal static class Feeds
     }
 
     [Scenario]
+    public static async Task The_shards_share_the_bytes_of_a_page_and_a_busy_one_does_not_starve_the_other(Simulation sim)
+    {
+        var it = await RuledCluster.StartAsync(sim, settings => At(Placement.Shards, settings) with { Silos = 1, More = Declare(Seen) });
+        var large = new string('x', 2_500_000);
+        var keys = Enumerable.Range(0, 20).Select(number => $"g{number}")
+            .GroupBy(key => ShardKey.GetShard(GrainId.Create(VisitorGrain.Type, key), 2))
+            .OrderBy(shard => shard.Key).Select(shard => shard.First()).ToList();
+        await ReadReadyAsync(it, new FeedCopy<Visit>(Seen));
+        HashSet<GrainId> read = [];
+        string? cursor = null;
+
+        for (var pages = 0; read.Count < keys.Count; pages++)
+        {
+            sim.Require(pages < 30, "A shard has had no turn.");
+            foreach (var key in keys)
+                await it.WriteAsync(key, false, large);
+            var page = await it.Silos[0].CallAsync(services => services.GetRequiredService<IStateFeeds>().ReadAsync(Seen, cursor));
+            sim.Require(page is { Changes.Count: 1, IsAtEnd: false }, $"A page has {page.Changes.Count} states of 2.5 MB.");
+            read.Add(page.Changes[0].Grain);
+            cursor = page.Cursor;
+        }
+    }
+
+    [Scenario]
     public static async Task A_feed_waits_for_the_cluster_version(Simulation sim)
     {
         var it = await RuledCluster.StartAsync(sim, settings => settings with { Version = ClusterVersions.Oldest, More = Declare(Seen) });
