@@ -51,7 +51,7 @@ public sealed class UnknownEventTests : IDisposable
         }, iter: 300, threads: 1);
 
     [Fact]
-    public void A_subscriber_of_a_sealed_type_refuses_only_for_an_unknown_class_within_its_own_events()
+    public void A_subscriber_of_texts_or_numbers_passes_over_an_unknown_class()
     {
         var batch = Publish(new Removed(null, "shared"), new Kept(new Removed(null, null), null), "shared", 7);
 
@@ -59,6 +59,16 @@ public sealed class UnknownEventTests : IDisposable
         Assert.Equal(7, Assert.Single(batch.GetEvents<int>()).Item1);
         var refusal = Assert.Throws<SerializationException>(() => batch.GetEvents<Kept>().ToList());
         Assert.Contains("'event-then'", refusal.Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void A_subscriber_of_a_sealed_type_of_the_application_refuses_a_class_that_may_be_its_former_name()
+    {
+        var batch = Publish(new Removed(null, null));
+
+        Assert.Throws<SerializationException>(() => batch.GetEvents<Kept>().ToList());
+        Assert.Throws<SerializationException>(() => batch.GetEvents<Kept[]>().ToList());
+        Assert.Throws<SerializationException>(() => batch.GetEvents<(int, Kept)>().ToList());
     }
 
     private static object?[] Leaves() =>

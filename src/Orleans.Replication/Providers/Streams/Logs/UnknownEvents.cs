@@ -1,7 +1,4 @@
-using System.Collections.Concurrent;
 using System.Runtime.Serialization;
-using Microsoft.Extensions.Logging;
-using Orleans.Replication.Model;
 using Orleans.Serialization;
 
 namespace Orleans.Replication.Providers.Streams.Logs;
@@ -10,14 +7,10 @@ namespace Orleans.Replication.Providers.Streams.Logs;
 /// Reads a batch for a subscriber whose process lacks some of its classes. If the subscriber may want such an event, it
 /// refuses the whole batch, until the agent has waited for that class and allows to leave it out. Thread-safe.
 /// </summary>
-internal sealed partial class UnknownEvents(Serializer serializer, ILoggerFactory loggers)
+internal sealed class UnknownEvents(Serializer serializer)
 {
     /// <summary>The key in <see cref="Exception.Data"/>. Agents of earlier releases would not know an own exception.</summary>
     private const string Key = "Orleans.Replication.UnknownClasses";
-    private const int MaxLogged = 1000;
-
-    private readonly ILogger _logger = loggers.CreateLogger(LogCategories.RaftStreamAdapter);
-    private readonly ConcurrentDictionary<(Type Wanted, string Class), bool> _logged = [];
 
     /// <summary>Returns the position and the classes for which a subscriber has refused; null for any other error.</summary>
     public static (long Position, string[] Classes)? RefusalIn(Exception? error) =>
@@ -71,23 +64,19 @@ internal sealed partial class UnknownEvents(Serializer serializer, ILoggerFactor
         }
     }
 
-    /// <remarks>An array counts as sealed, but one of a derived class can stand for it.</remarks>
-    private static bool IsSealed(Type type) => type.IsArray ? IsSealed(type.GetElementType()!) : type.IsSealed;
+    /// <summary>
+    /// True for a type that no unknown class can be, such as a number or a text. For any type of the application, even a sealed
+    /// one, the unknown class may be its former name.
+    /// </summary>
+    private static bool IsPlain(Type type) => type.IsArray
+        ? IsPlain(type.GetElementType()!)
+        : type.IsSealed && type.Assembly == typeof(string).Assembly && Array.TrueForAll(type.GenericTypeArguments, IsPlain);
 
-    private bool IsUnwanted((Type? Type, string Name)? found, Type wanted)
+    /// <remarks>Other serializers name their codec in place of the class.</remarks>
+    private static bool IsUnwanted((Type? Type, string Name)? found, Type wanted) => found switch
     {
-        // Other serializers name their codec in place of the class.
-        if (found is ({ } type, _))
-            return type.IsDefined(typeof(GenerateSerializerAttribute), inherit: false) && !type.IsAssignableTo(wanted);
-        if (found is not (_, var name) || !IsSealed(wanted))
-            return false;
-        if (_logged.Count < MaxLogged && _logged.TryAdd((wanted, name), true))
-            LogPassedOver(wanted, name);
-        return true;
-    }
-
-    [LoggerMessage(Level = LogLevel.Warning, Message =
-        "Subscribers of {Wanted} pass over the events of the class '{Class}', which this process lacks. "
-        + "If that is a former name of their class, give it this [Alias], and rewind.")]
-    private partial void LogPassedOver(Type wanted, string @class);
+        ({ } type, _) => type.IsDefined(typeof(GenerateSerializerAttribute), inherit: false) && !type.IsAssignableTo(wanted),
+        null => false,
+        _ => IsPlain(wanted),
+    };
 }

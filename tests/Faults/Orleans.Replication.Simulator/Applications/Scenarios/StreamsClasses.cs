@@ -57,19 +57,21 @@ internal static class StreamsClasses
         await PublishAsync(app, "parcel-2", new Scanned(1, "a"), new Weighed(0, "shared"), new Scanned(2, "shared"));
         for (var number = 3; number <= 5; number++)
             await PublishAsync(app, "parcel-2", new Weighed(0, "b"), new Scanned(number, "c"));
+        await sim.Delay(Seconds(4));
+        sim.Require(app.Count("open") + app.Count("sealed") == 0, "A subscriber has not waited for the class.");
+        await app.RequireAsync("open", [1, 2, 3, 4, 5], seconds: 14);
         await app.RequireAsync("sealed", [1, 2, 3, 4, 5], seconds: 4);
-        sim.Require(app.Count("open") == 0, "A subscriber has not waited for the class.");
-        await app.RequireAsync("open", [1, 2, 3, 4, 5], seconds: 18);
 
         await PublishAsync(app, "parcel-3", new Weighed(0, "d"), new Scanned(6, "e"));
         await sim.Delay(Seconds(8));
         sim.Require(app.Count("open") == 5 * Inboxes.Streams, "An event came twice, or the second class was not awaited.");
         await app.RequireAsync("open", [1, 2, 3, 4, 5, 6], seconds: 10);
+        await app.RequireAsync("sealed", [1, 2, 3, 4, 5, 6], seconds: 4);
 
         var skipped = await Task.WhenAll(app.Cluster.Silos.Select(silo => silo.CallAsync(services =>
             Task.FromResult(services.GetRequiredKeyedService<DeliveryStatus>(Settings.Streams).ReadSkipped().Count))));
         sim.Require(
-            skipped.Sum() == app.Errors && app.Errors >= (batchesInCall == 1 ? 5 : 2) * Inboxes.Streams,
+            skipped.Sum() == app.Errors && app.Errors >= (batchesInCall == 1 ? 10 : 4) * Inboxes.Streams,
             $"{skipped.Sum()} losses were counted, and {app.Errors} were reported to the subscribers.");
     }
 
