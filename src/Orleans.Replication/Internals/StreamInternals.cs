@@ -87,8 +87,16 @@ internal sealed class StreamInternals
     /// Orleans reports success for a batch without an observer. Only the table in its extension tells the difference.
     /// </summary>
     /// <param name="delivery">An incoming call.</param>
-    public bool HasObserver(IInvokable delivery, GuidId subscription) =>
-        ((IDictionary)Get(StreamParts.Observers).GetValue(delivery.GetTarget())!).Contains(subscription);
+    public bool HasObserver(IInvokable delivery, GuidId subscription) => ObserversOf(delivery.GetTarget()!).Contains(subscription);
+
+    /// <summary>Like the other overload, without a delivery. Call it in a turn of that grain.</summary>
+    public bool HasObserver(IGrainContext grain, GuidId subscription) =>
+        grain.GetComponent(Get(StreamParts.Subscriber)) is { } extension && ObserversOf(extension).Contains(subscription);
+
+    /// <summary>True if the target of a delivery observes any subscription of the stream.</summary>
+    public bool ObservesStream(IInvokable delivery, QualifiedStreamId stream) => ObserversOf(delivery.GetTarget()!).Values.Cast<object>()
+        .Any(handle => stream.StreamId.Equals(handle.GetType().GetProperty(nameof(StreamSubscriptionHandle<>.StreamId))!.GetValue(handle))
+            && stream.ProviderName.Equals(handle.GetType().GetProperty(nameof(StreamSubscriptionHandle<>.ProviderName))!.GetValue(handle)));
 
     /// <summary>Returns the subscriptions that a registry has stored. Call it in a turn of that registry.</summary>
     public Task<PubSubSubscriptionState[]> ListAsync(object registry, QualifiedStreamId stream) =>
@@ -102,6 +110,8 @@ internal sealed class StreamInternals
     public Task AddSubscriberAsync(object agent, PubSubSubscriptionState state) =>
         (Task)Get(StreamParts.AddSubscriber)
             .Invoke(agent, state.SubscriptionId, state.Stream, state.Consumer, state.FilterData);
+
+    private IDictionary ObserversOf(object extension) => (IDictionary)Get(StreamParts.Observers).GetValue(extension)!;
 
     private T Get<T>(Part<T> part)
         where T : class =>

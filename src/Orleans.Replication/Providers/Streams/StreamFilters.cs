@@ -8,6 +8,7 @@ using Orleans.Replication.Internals;
 using Orleans.Replication.Providers.Streams.Delivering;
 using Orleans.Replication.Providers.Streams.Logs;
 using Orleans.Replication.Providers.Streams.Publishing;
+using Orleans.Replication.ProviderSupport;
 using Orleans.Runtime;
 using Orleans.Streams;
 using Orleans.Streams.Core;
@@ -35,6 +36,7 @@ internal sealed class StreamFilters(InternalParts parts, IServiceProvider servic
         InternalParts.AddTo(services);
         services.TryAddSingleton<PullingAgents>();
         services.TryAddSingleton<LocalActivations>();
+        services.TryAddSingleton<KnownVersion>();
         foreach (var announcement in StreamSilos.SingleCalls)
             services.AddSingleton<IGrainPropertiesProvider>(announcement);
         services.AddSingleton<StreamSilos>().AddGrainService<StreamSilo>()
@@ -46,6 +48,7 @@ internal sealed class StreamFilters(InternalParts parts, IServiceProvider servic
             .AddSingleton<StateRewinds>()
             .AddSingleton<ReplicatedSubscribers>()
             .AddSingleton<OutdatedSubscribers>()
+            .AddSingleton<MissingObservers>()
             .AddSingleton<SubscriptionFilter>()
             .AddSingleton<IIncomingGrainCallFilter, SubscriptionFilter>()
             .AddSingleton<IConfigurationValidator, StreamFilters>()

@@ -31,6 +31,9 @@ internal sealed class StreamSilo(
     public Task<bool> IsAtWork(GrainId grain) =>
         Task.FromResult(services.GetRequiredService<OutdatedSubscribers>().IsAtWork(grain));
 
+    public Task<Guid[]> FindObserved((GrainId Grain, Guid Subscription)[] asked) =>
+        services.GetRequiredService<MissingObservers>().FindObservedAsync(asked);
+
     public Task<bool> Owns(GrainId grain, GuidId subscription) => Task.FromResult(subscribers.Owns(grain, subscription));
 
     public async Task<(bool IsOwner, object? Result)> Forward(GrainId grain, GuidId subscription, object request)

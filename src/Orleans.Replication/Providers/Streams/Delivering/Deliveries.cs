@@ -54,6 +54,8 @@ internal sealed class Deliveries(
     /// <summary>Returns the position after the last event that is stored in the log of a batch.</summary>
     public required Func<IAddressedBatch, long> FindEnd { get; init; }
 
+    public required ISubscriptions Subscriptions { get; init; }
+
     /// <summary>True if the agent repeats a failed call itself. Within a short limit, Orleans does that.</summary>
     private bool IsPatient => maxTime > FailingDeliveries.AlarmTime;
 
@@ -79,6 +81,7 @@ internal sealed class Deliveries(
         }
 
         var subscription = new Subscription(id, first.StreamId, internals.IsImplicit(delivery.Subscription));
+        first.Recipient!.Subscription = id;
         if (first is EventBatch events)
         {
             if (progress.BeginDelivery(subscription, type, events) is { } left)
@@ -89,16 +92,26 @@ internal sealed class Deliveries(
                 events.StartAfterToken();
         }
 
-        while (progress.Rewinds?.IsUnsaved(id) == true)
-        {
-            await Task.Delay(Pauses.First, time, Stopping).ConfigureAwait(true);
-            delivery.ExcusedAt = time.GetTimestamp();
-        }
-
+        await WaitUntilSavedAsync(delivery, progress).ConfigureAwait(true);
         try
         {
-            if (await SendAsync(delivery, first.Recipient!).ConfigureAwait(true) && delivery.Rewind is { } empty)
+            if (await SendAsync(delivery, first.Recipient).ConfigureAwait(true) && delivery.Rewind is { } empty)
                 progress.Rewinds!.Move(subscription, empty.Position + 1);
+            if (progress.Idle?.PositionOf(id) is not null)
+            {
+                await WaitUntilSavedAsync(delivery, progress).ConfigureAwait(true);
+                progress.Idle.End(id);
+            }
+        }
+        catch (Exception error) when (MissingObservers.RefusalIn(error) is { } hasOther)
+        {
+            // A grain that subscribes anew in each activation has got the events through its new subscription. Or the grain has
+            // just unsubscribed.
+            if (progress.Idle?.PositionOf(id) is not null
+                || (!hasOther && await Subscriptions.ExistsAsync(subscription).WaitAsync(Stopping).ConfigureAwait(true)))
+                await LeaveAsync(delivery, subscription, progress, error).ConfigureAwait(true);
+            progress.Rewinds?.End(id);
+            call.Response = Response.FromResult<object?>(null);
         }
         finally
         {
@@ -131,6 +144,33 @@ internal sealed class Deliveries(
         return (IAddressedBatch)several[0];
     }
 
+    /// <summary>Waits until the next agent would know the rewind of the subscription, if it has one.</summary>
+    private async Task WaitUntilSavedAsync(Delivery delivery, Progress progress)
+    {
+        while (progress.Rewinds?.IsUnsaved(delivery.Subscription.Guid) == true)
+        {
+            await Task.Delay(Pauses.First, time, Stopping).ConfigureAwait(true);
+            delivery.ExcusedAt = time.GetTimestamp();
+        }
+    }
+
+    /// <summary>Leaves the batches of a grain without an observer in their log. The change of a state has no log, and is skipped.</summary>
+    private async Task LeaveAsync(Delivery delivery, Subscription subscription, Progress progress, Exception refusal)
+    {
+        var grain = delivery.Call.TargetId;
+        if (progress is not { Idle: { } idle, Rewinds: { } rewinds })
+        {
+            status.Skipped(subscription.Stream, delivery.Batch.SequenceToken, grain, refusal, delivery.Batches.Count);
+            return;
+        }
+
+        idle.Add(subscription, grain, delivery.Rewind?.Position + 1, [.. delivery.Events]);
+
+        // The checkpoint waits for that save too. But it has passed the position of a rewind, which must stay stored until then.
+        while (rewinds.PositionOf(subscription.Id) is not null && idle.IsUnsaved(subscription.Id))
+            await Task.Delay(Pauses.First, time, Stopping).ConfigureAwait(true);
+    }
+
     /// <summary>Calls the subscriber until it succeeds, is skipped, or has failed by its own fault for long enough.</summary>
     /// <returns>False if an operator has released its class.</returns>
     private async Task<bool> SendAsync(Delivery delivery, Recipient recipient)
@@ -156,7 +196,7 @@ internal sealed class Deliveries(
                 await delivery.SendAsync().ConfigureAwait(true);
                 return true;
             }
-            catch (Exception error) when (error is not ClientNotAvailableException)
+            catch (Exception error) when (error is not ClientNotAvailableException && MissingObservers.RefusalIn(error) is null)
             {
                 if (await TryGiveUpAsync(delivery, error).ConfigureAwait(true))
                     continue;
@@ -378,7 +418,7 @@ internal sealed class Deliveries(
         /// <remarks>
         /// For a rewind, it sends the empty batch without a handshake, until the subscriber refuses it. One without a
         /// token accepts it once. So its refusal names this batch or its own token, and the agent continues there. One
-        /// without an observer never refuses.
+        /// without an observer throws, or never refuses.
         /// </remarks>
         public async Task SendAsync()
         {

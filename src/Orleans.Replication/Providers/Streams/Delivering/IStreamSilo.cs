@@ -32,6 +32,10 @@ internal interface IStreamSilo : IGrainService
     [Alias("IsAtWork")]
     Task<bool> IsAtWork(GrainId grain);
 
+    /// <inheritdoc cref="MissingObservers.FindObservedAsync"/>
+    [Alias("FindObserved")]
+    Task<Guid[]> FindObserved((GrainId Grain, Guid Subscription)[] asked);
+
     /// <inheritdoc cref="ReplicatedSubscribers.Owns"/>
     [Alias("Owns")]
     Task<bool> Owns(GrainId grain, GuidId subscription);

@@ -11,12 +11,12 @@ namespace Orleans.Replication.Providers.Streams.Delivering;
 /// <summary>
 /// Ends an activation of an ordinary grain that has missed one of its subscriptions. A grain resumes them at its activation,
 /// from a listing or from its state. But its former activation can still subscribe afterwards, as on a stopping silo.
-/// Orleans would drop all events of that subscription. While the former activation may still store the handle, the events wait.
+/// Nothing else would resume that subscription. While the former activation may still store the handle, the events wait.
 /// Each method with a call runs in a turn of the subscriber.
 /// </summary>
 internal sealed class OutdatedSubscribers(
-    InternalParts parts, StreamInternals internals, LocalActivations activations, IServiceProvider services,
-    LoadedStates? loaded = null)
+    InternalParts parts, StreamInternals internals, LocalActivations activations, MissingObservers observers,
+    IServiceProvider services, LoadedStates? loaded = null)
 {
     /// <summary>The size at which an activation forgets its searches. Nothing reports a subscription's last batch.</summary>
     private const int MaxSearches = 1000;
@@ -54,7 +54,18 @@ internal sealed class OutdatedSubscribers(
 
     /// <exception cref="ReplicationUnavailableException">The agent must deliver the batch again.</exception>
     public Task DeliverAsync(IIncomingGrainCallContext call, StreamCall request) =>
-        WouldDrop(call, request) ? EndIfMissedAsync(call, request) : call.Invoke();
+        WouldDrop(call, request) ? EndIfMissedAsync(call, request) : observers.DeliverAsync(call, request);
+
+    /// <summary>Asks the registry for an explicit subscription.</summary>
+    /// <exception cref="ReplicationUnavailableException">The registry was outdated.</exception>
+    public async Task<bool> ExistsAsync(QualifiedStreamId stream, Guid subscription)
+    {
+        RequestContext.Set(NeedsCurrent, true);
+        var current = await services.GetRequiredService<IStreamSubscriptionManagerAdmin>()
+            .GetStreamSubscriptionManager(StreamSubscriptionManagerType.ExplicitSubscribeOnly)
+            .GetSubscriptions(stream.ProviderName, stream.StreamId).ConfigureAwait(true);
+        return current.Any(one => one.SubscriptionId == subscription);
+    }
 
     /// <summary>
     /// The registry is a grain too, and an outdated one must not decide that a batch is dropped. Call it in the registry's
@@ -105,11 +116,7 @@ internal sealed class OutdatedSubscribers(
             return false;
 
         // Events can still arrive for a subscription that has ended.
-        RequestContext.Set(NeedsCurrent, true);
-        var current = await services.GetRequiredService<IStreamSubscriptionManagerAdmin>()
-            .GetStreamSubscriptionManager(StreamSubscriptionManagerType.ExplicitSubscribeOnly)
-            .GetSubscriptions(request.Stream.ProviderName, request.Stream.StreamId).ConfigureAwait(true);
-        return current.Any(one => one.SubscriptionId == request.Subscription.Guid)
+        return await ExistsAsync(request.Stream, request.Subscription.Guid).ConfigureAwait(true)
             && WouldDrop(call, request) && (isOutdated || HasListed(call, request) == false);
     }
 
@@ -122,7 +129,7 @@ internal sealed class OutdatedSubscribers(
             throw End(call.TargetContext, stream);
         if (mayHaveTwin && WouldDrop(call, request))
             throw new ReplicationUnavailableException($"Grain {call.TargetId} may be subscribing to {stream} on another silo.");
-        await call.Invoke().ConfigureAwait(true);
+        await observers.DeliverAsync(call, request).ConfigureAwait(true);
     }
 
     /// <summary>

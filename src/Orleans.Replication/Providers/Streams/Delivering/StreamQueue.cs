@@ -49,6 +49,7 @@ internal sealed partial class StreamQueue(
         {
             OwnPauses = services.GetKeyedService<IMessageDeliveryBackoffProvider>(logs.Provider),
             FindEnd = batch => batch is EventBatch ? ReaderOf(batch.StreamId).End : states!.Value.Cache.Given + 1,
+            Subscriptions = this,
             StartsAtToken = logs.Options.ImplicitSubscribersStartAtToken,
         };
 
@@ -75,6 +76,21 @@ internal sealed partial class StreamQueue(
             .GetStreamSubscriptionManager(StreamSubscriptionManagerType.ExplicitSubscribeOnly)
             .GetSubscriptions(logs.Provider, stream).ConfigureAwait(true);
         return all.Select(one => one.SubscriptionId);
+    }
+
+    Task<bool> ISubscriptions.ExistsAsync(Subscription subscription) => subscription.IsImplicit
+        ? Task.FromResult(true)
+        : services.GetRequiredService<OutdatedSubscribers>().ExistsAsync(new(logs.Provider, subscription.Stream), subscription.Id);
+
+    async Task<HashSet<Guid>> ISubscriptions.FindObservedAsync((GrainId Grain, Guid Subscription)[] asked)
+    {
+        var patience = logs.Options.CheckpointInterval;
+        var others = await services.GetRequiredService<StreamSilos>().AskOthersAsync(silo => silo.FindObserved(asked), patience)
+            .ConfigureAwait(true);
+        var here = services.GetRequiredService<MissingObservers>().FindObservedAsync(asked);
+        await ((Task)here).WaitAsync(patience, logs.Time).ConfigureAwait(
+            ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
+        return [.. others.SelectMany(other => other.Answer ?? []), .. here.IsCompletedSuccessfully ? await here.ConfigureAwait(true) : []];
     }
 
     /// <inheritdoc/>
@@ -219,7 +235,10 @@ internal sealed partial class StreamQueue(
             var rewinds = new Rewinds(new(logs.Open($"rewinds-{EventLogs.NameOf(number)}")), this, logs.Time);
             var progress = new Progress(
                 new(logs.Open($"lead-{EventLogs.NameOf(number)}")), rewinds, _status,
-                    logs.Options.CheckpointInterval, logs.Time, logger);
+                    logs.Options.CheckpointInterval, logs.Time, logger)
+            {
+                Idle = new(new(logs.Open($"idle-{EventLogs.NameOf(number)}")), this, _status),
+            };
             var memory = new CursorMemory(logs.Options.Buffers.Join());
             _readers[number] = new(
                 logs.Provider, pages, progress, memory, logs.Options.CheckpointInterval, logs.Time, logger)

@@ -21,13 +21,17 @@ internal sealed partial class DeliveryStatus(string provider, TimeProvider time,
     public void Repeats(FailingDelivery delivery, Exception reason) =>
         LogRepeated(reason, delivery.Subscriber, delivery.Stream, provider, delivery.Position);
 
+    /// <summary>Logs that the events of a subscription are left in the log until it is resumed.</summary>
+    public void Pauses(GrainId subscriber, StreamId stream) => LogPaused(subscriber, stream, provider);
+
     /// <summary>Logs and counts a published batch that a subscriber will not get.</summary>
     /// <param name="stream">Default if it is unknown.</param>
     /// <param name="subscriber">Default if it is unknown, or for all subscribers.</param>
-    public void Skipped(StreamId stream, StreamSequenceToken token, GrainId subscriber, Exception reason)
+    /// <param name="count">The number of batches, from that of the token on.</param>
+    public void Skipped(StreamId stream, StreamSequenceToken token, GrainId subscriber, Exception reason, long count = 1)
     {
         lock (_lock)
-            (_skipped, _skippedAt) = (_skipped + 1, time.GetTimestamp());
+            (_skipped, _skippedAt) = (_skipped + count, time.GetTimestamp());
         var name = stream.FullKey.IsEmpty ? "(unknown)" : stream.ToString();
         var before = new EventSequenceTokenV2(token.SequenceNumber, EventBatch.NoEvent);
         LogSkipped(reason, provider, name, token, subscriber.IsDefault ? "its subscribers" : subscriber.ToString(), before);
@@ -77,6 +81,11 @@ internal sealed partial class DeliveryStatus(string provider, TimeProvider time,
         Message = "Subscriber {Subscriber} of stream {Stream} of provider '{Provider}' has failed at sequence number {Position}. "
             + "The delivery is repeated, and its later events wait.")]
     private partial void LogRepeated(Exception reason, GrainId subscriber, StreamId stream, string provider, long position);
+
+    [LoggerMessage(Level = LogLevel.Warning,
+        Message = "Subscriber {Subscriber} has not resumed its subscription of stream {Stream} of provider '{Provider}'. "
+            + "It gets the events when it resumes, if they are still kept. Resume in OnActivateAsync, or unsubscribe.")]
+    private partial void LogPaused(GrainId subscriber, StreamId stream, string provider);
 
     private sealed class Handle(DeliveryStatus status, GrainType type) : IDisposable
     {

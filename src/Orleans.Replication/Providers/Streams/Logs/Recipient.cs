@@ -18,6 +18,9 @@ internal sealed class Recipient(StreamSequenceToken? start)
     /// <summary>True if the subscriber has asked for this start, so it also wants events that it has had.</summary>
     public bool HasNamedStart { get; } = start is { EventIndex: not Unnamed };
 
+    /// <summary>Null until its first call.</summary>
+    public Guid? Subscription { get; set; }
+
     /// <summary>Its grain class, while its next batch waits because no silo has that class, or because it keeps failing.</summary>
     public GrainType? Awaited { get; set; }
 }

@@ -76,6 +76,14 @@ internal sealed class EventCursor(EventReader reader, StreamId stream, Recipient
         Account(buffer: batch.Bytes);
     }
 
+    /// <summary>Causes a call of the subscriber, unless one is due anyway.</summary>
+    /// <param name="end">The position after the last batch that the reader has read.</param>
+    public void Prompt(long end)
+    {
+        if (Undelivered == None && position <= end)
+            First = reader.Empty(stream, end - 1).For(recipient);
+    }
+
     /// <inheritdoc/>
     public IBatchContainer? GetCurrent(out Exception? exception)
     {

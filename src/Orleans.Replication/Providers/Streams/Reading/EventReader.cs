@@ -71,7 +71,10 @@ internal sealed partial class EventReader(
         news.AddRange(_dropped.Select(dropped => new StreamNews(dropped.Key, dropped.Value - 1)));
         news.AddRange(pending.Select(stream => new StreamNews(stream, _given - 1)));
         _dropped.Clear();
-        if (await pages.ReadAsync(_recent.To, cancellationToken).ConfigureAwait(true) is { } page)
+        PromptResumed(news);
+        var page = await pages.ReadAsync(_recent.To, cancellationToken).ConfigureAwait(true);
+        progress.Idle?.First = pages.First;
+        if (page is not null)
         {
             _recent = page;
             foreach (var batches in page.Streams)
@@ -150,6 +153,22 @@ internal sealed partial class EventReader(
             _dropped[cursor.Stream] = Math.Min(cursor.Missing, _dropped.GetValueOrDefault(cursor.Stream, EventCursor.None));
         if (_cursors.TryGetValue(cursor.Stream, out var cursors) && cursors.Remove(cursor) && cursors.Count == 0)
             _cursors.Remove(cursor.Stream);
+    }
+
+    /// <summary>
+    /// Causes a delivery to each idle subscription that was resumed, so that its rewind need not wait for the next event. If the
+    /// agent has no cursors for the stream, the news open them, and the next check finds the subscription again.
+    /// </summary>
+    private void PromptResumed(List<StreamNews> news)
+    {
+        foreach (var (id, stream, _) in progress.Idle?.Resumed ?? [])
+        {
+            news.Add(new StreamNews(stream, _given - 1));
+            foreach (var cursor in _cursors.GetValueOrDefault(stream, []).Where(cursor => (cursor.Recipient.Subscription ?? id) == id))
+                cursor.Prompt(_given);
+        }
+
+        progress.Idle?.Resumed.Clear();
     }
 
     /// <summary>Lets a cursor that misses nothing before a position continue there.</summary>

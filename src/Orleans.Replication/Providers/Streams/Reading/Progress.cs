@@ -10,13 +10,14 @@ namespace Orleans.Replication.Providers.Streams.Reading;
 /// turn at a time.
 /// </summary>
 /// <remarks>
-/// Three records are stored. Each position in them is the first one that is still needed.
+/// Four records are stored. Each position in them is the first one that is still needed.
 /// <list type="number">
 /// <item>The checkpoint. The next agent reads from there, and earlier events may be removed.</item>
 /// <item>The <see cref="Lead"/> of the other subscribers, while an absent class holds the checkpoint back.</item>
 /// <item>The <see cref="Rewinds"/>: single subscriptions that are behind those two.</item>
+/// <item>The <see cref="IdleSubscriptions"/>: those that rewind when their grains resume them.</item>
 /// </list>
-/// The changes of states count as one more log, with versions as positions. They have no rewinds.
+/// The changes of states count as one more log, with versions as positions. They have only the first two.
 /// </remarks>
 internal sealed partial class Progress(
     LeadStore leads, Rewinds? rewinds, DeliveryStatus status, TimeSpan interval, TimeProvider time, ILogger logger)
@@ -31,6 +32,7 @@ internal sealed partial class Progress(
     private Task _saving = Task.CompletedTask;
     private Task _savingRewinds = Task.CompletedTask;
     private Task _checkingRewinds = Task.CompletedTask;
+    private Task _checkingIdle = Task.CompletedTask;
     private long _savedAt = time.GetTimestamp();
     private bool _isOverdue;
 
@@ -53,12 +55,16 @@ internal sealed partial class Progress(
     /// <summary>Null for the changes of states.</summary>
     public Rewinds? Rewinds => rewinds;
 
+    /// <summary>Null for the changes of states.</summary>
+    public IdleSubscriptions? Idle { get; init; }
+
     /// <summary>Reads what earlier agents have stored.</summary>
     /// <param name="end">The position after the last event.</param>
     /// <param name="saveCheckpoint">Stores a checkpoint, unless the stored one is higher.</param>
     public async Task LoadAsync(long checkpoint, long end, Func<long, Task> saveCheckpoint, CancellationToken cancellationToken)
     {
         await (rewinds?.LoadAsync(end, cancellationToken) ?? Task.CompletedTask).ConfigureAwait(true);
+        await (Idle?.LoadAsync(cancellationToken) ?? Task.CompletedTask).ConfigureAwait(true);
 
         // A lead beyond the end belongs to events that a recovery has lost.
         var lead = await leads.ReadAsync(cancellationToken).ConfigureAwait(true);
@@ -121,7 +127,7 @@ internal sealed partial class Progress(
             _savingRewinds = TryAsync(rewinds.SaveAsync());
     }
 
-    /// <summary>Forgets the rewinds that are over. Call it once in each interval.</summary>
+    /// <summary>Forgets the rewinds that are over, and checks the idle subscriptions. Call it once in each interval.</summary>
     /// <param name="pending">The streams with undelivered events.</param>
     /// <param name="first">The first position that the log still has.</param>
     public void Tidy(IEnumerable<StreamId> pending, long first, CancellationToken cancellationToken)
@@ -129,6 +135,8 @@ internal sealed partial class Progress(
         rewinds?.OnInterval(pending, first);
         if (rewinds is not null && _checkingRewinds.IsCompleted)
             _checkingRewinds = TryAsync(rewinds.ForgetEndedAsync(cancellationToken));
+        if (Idle is not null && _checkingIdle.IsCompleted)
+            _checkingIdle = TryAsync(Idle.CheckAsync(cancellationToken));
     }
 
     /// <summary>True if some subscribers may have got this position from an earlier agent.</summary>
@@ -140,14 +148,18 @@ internal sealed partial class Progress(
     /// <param name="type">The subscriber's class, without type arguments.</param>
     public bool IsRepeat(Guid subscription, GrainType type, IAddressedBatch batch) =>
         MayRepeat(batch.Position) && batch.Recipient is { HasNamedStart: false }
-        && batch.Position < Math.Min(_lead.Of(type), rewinds?.PositionOf(subscription) ?? None);
+        && batch.Position < Math.Min(_lead.Of(type), rewinds?.PositionOf(subscription) ?? Idle?.PositionOf(subscription) ?? None);
 
     /// <summary>Notes the position of a subscription that rewinds.</summary>
-    /// <returns>The earlier position at which the last agent has left this subscription; mostly null.</returns>
+    /// <returns>The earlier position at which the last agent has left this subscription, or at which it became idle; mostly null.</returns>
     public long? BeginDelivery(Subscription subscription, GrainType type, EventBatch batch)
     {
         var left = rewinds!.FindInterrupted(subscription.Id);
-        if (left < batch.Position)
+        if (Idle?.PositionOf(subscription.Id) is { } idle)
+            left = Math.Min(idle, left ?? None);
+
+        // An empty batch that only causes a call can have the position of a missed one.
+        if (left < batch.Position || (left == batch.Position && batch.IsEmpty))
             return left;
 
         // The batch of a stored token is no rewind yet. Otherwise each subscriber that resumes would cost a write.
@@ -160,6 +172,7 @@ internal sealed partial class Progress(
 
     private async Task SaveAsync(long checkpoint, Lead lead)
     {
+        await (Idle?.SaveAsync() ?? Task.CompletedTask).ConfigureAwait(true);
         if (checkpoint > Checkpoint)
         {
             await _saveCheckpoint(checkpoint).ConfigureAwait(false);

@@ -184,6 +184,12 @@ internal interface ISubscriptions
 
     /// <summary>Asks Orleans for the explicit subscriptions of a stream.</summary>
     Task<IEnumerable<Guid>> ListAsync(StreamId stream);
+
+    /// <summary>False only if it is certain that the subscription has ended.</summary>
+    Task<bool> ExistsAsync(Subscription subscription);
+
+    /// <summary>Asks all silos which of the subscriptions have an observer now. A silo that does not answer counts as having none.</summary>
+    Task<HashSet<Guid>> FindObservedAsync((GrainId Grain, Guid Subscription)[] asked);
 }
 
 /// <summary>Stores the <see cref="Rewinds"/> of one log. One call at a time.</summary>
