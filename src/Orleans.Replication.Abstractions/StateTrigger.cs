@@ -67,7 +67,7 @@ public sealed class StateTrigger<TState, TGrain> : StateTrigger
     /// <param name="call">Calls the grain.</param>
     public StateTrigger(string name, string grainType, string stateName, Func<TState, bool> when, Func<TGrain, Task> call)
         : this(name, grainType, stateName, due: state => when(state) ? AtOnce : null, call) =>
-        ArgumentNullException.ThrowIfNull(when);
+        Waiting.Selector = when ?? throw new ArgumentNullException(nameof(when));
 
     /// <summary>Describes a call that is due from a time on. As in an index key, a time without a kind counts as UTC.</summary>
     /// <param name="name">The name of the trigger: up to 64 ASCII letters, digits, '-', '_' and '.'.</param>
@@ -77,7 +77,7 @@ public sealed class StateTrigger<TState, TGrain> : StateTrigger
     /// <param name="call">Calls the grain.</param>
     public StateTrigger(string name, string grainType, string stateName, Func<TState, DateTime?> due, Func<TGrain, Task> call)
         : this(name, grainType, stateName, due: state => WithOffset(due(state)), call) =>
-        ArgumentNullException.ThrowIfNull(due);
+        Waiting.Selector = due ?? throw new ArgumentNullException(nameof(due));
 
     /// <summary>Describes a call that is due from a time on.</summary>
     /// <param name="name">The name of the trigger: up to 64 ASCII letters, digits, '-', '_' and '.'.</param>
@@ -95,6 +95,7 @@ public sealed class StateTrigger<TState, TGrain> : StateTrigger
         Waiting = new(name, grainType, stateName, keys: state => due(state) is { } time ? [time] : [])
         {
             Name = IndexPrefix + name,
+            Selector = due,
         };
     }
 

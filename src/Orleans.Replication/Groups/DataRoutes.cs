@@ -4,6 +4,7 @@ using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Model;
+using Orleans.Replication.Raft;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Groups;
@@ -18,6 +19,13 @@ internal interface ICatalogCheck
 {
     /// <summary>Reads the catalog, registers new names, and sets <see cref="DataRoutes.View"/>.</summary>
     Task CheckAsync();
+}
+
+/// <summary>Names the unique indexes of a silo in its commands. Clients have none.</summary>
+internal interface IUniqueWrites
+{
+    /// <summary>Returns what replaces <see cref="IGroupClient.ProposeAsync"/> for a provider; null if it has no states.</summary>
+    Func<IGroupClient, Command, CancellationToken, ValueTask<CommandResult>>? FindProposer(string provider);
 }
 
 /// <summary>
@@ -53,6 +61,8 @@ internal sealed class DataRoutes(IServiceProvider services, IOptions<RaftReplica
 
     /// <summary>True on a silo with replicas.</summary>
     public bool HasReplicas => services.GetService<IReplicationHost>() is not null;
+
+    public IUniqueWrites? UniqueWrites => services.GetService<IUniqueWrites>();
 
     /// <summary>Returns the route of a provider.</summary>
     /// <param name="kind">The kind of provider (<see cref="DataNames"/>).</param>
@@ -173,6 +183,10 @@ internal sealed class DataRoute(DataRoutes routes, string provider, string named
     private volatile Place? _place;
 
     public DataRoutes Routes => routes;
+
+    /// <summary>Proposes a command to one of the groups.</summary>
+    public Func<IGroupClient, Command, CancellationToken, ValueTask<CommandResult>> Proposer => field ??=
+        routes.UniqueWrites?.FindProposer(provider) ?? (static (group, command, stop) => group.ProposeAsync(command, stop));
 
     /// <inheritdoc cref="DataMove.Floor"/>
     public long Floor => routes.View.Catalog.Find(provider)?.Move?.Floor ?? 0;

@@ -62,7 +62,7 @@ internal sealed class RoutedGroupClient : IGroupClient
     public Task WaitForLeaderAsync(CancellationToken cancellationToken) => Current.WaitForLeaderAsync(cancellationToken);
 
     public ValueTask<CommandResult> ProposeAsync(Command command, CancellationToken cancellationToken) =>
-        UseAsync(command, static (group, command, stop) => group.ProposeAsync(command, stop), cancellationToken, isWrite: true);
+        UseAsync(command, _route.Proposer, cancellationToken, isWrite: true);
 
     public ValueTask<T>? RefuseIfBusy<T>(ReadOnlySpan<byte> key) =>
         _target is var known && ReferenceEquals(known.View, _route.Routes.View) ? known.Client.RefuseIfBusy<T>(key) : null;

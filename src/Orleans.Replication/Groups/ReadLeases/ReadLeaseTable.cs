@@ -58,7 +58,7 @@ internal sealed class ReadLeaseTable()
         if (command.IsOfMove
             || LeasedClasses.In(command.Cache, command, static it => it.Open()) is not { IsEmpty: false } classes)
             return;
-        var waited = ChangeTicket.Decode(command.Ticket);
+        var waited = ChangeTicket.Decode(IndexTicket.Decode(command.Ticket).Other);
         var changed = LeasesOf(command.ChangedKeys, classes, command);
         var named = command.IsLoad ? [] : LeasesOf(NamedBy(command), classes, command);
         List<byte[]> early =

@@ -70,7 +70,9 @@ public sealed class CountTests(CountTests.LargeIndexes large) : IClassFixture<Co
 
         Assert.Equal(EachKeyOfShared(), tally.ToDictionary<int>());
         Assert.True(pages.Count > 2, "A long count must report its progress.");
-        Assert.Equal(new IndexKeys(Shared.Name).Header, Assert.Single(pages.SelectMany(page => page.Records)).Key.ToArray());
+        var keys = new IndexKeys(Shared.Name);
+        var received = pages.SelectMany(page => page.Records).Select(record => record.Key.ToArray());
+        Assert.Equal(keys.Header, Assert.Single(received, key => !key.SequenceEqual(keys.Selector)));
         Assert.InRange(pages.Sum(page => page.Counts.Count), KeysOfState, KeysOfState + pages.Count);
     }
 

@@ -7,12 +7,16 @@ namespace Orleans.Replication.Providers.StateRules.Indexes;
 
 /// <summary>
 /// A key of a unique index that a command gives to a state. The command is refused, unless it is certain that no other
-/// state has the key (SAFETY 42). Uniqueness is not stored: the declaration of the leader decides.
+/// state has the key (SAFETY 42). Uniqueness is not stored: the leader or the writer declares it.
 /// </summary>
 internal readonly record struct AddedKey(DeclaredIndex Index, byte[] Key)
 {
     /// <summary>The number of records in the sample of <see cref="RequireAgreement"/>. All writes of the group wait for it.</summary>
     private const int SampledRecords = 32;
+
+    /// <remarks>Callers of all releases repeat a write with this code, for twice their time limit.</remarks>
+    public static CommandRefusedException NotYet(string index, string reason) =>
+        new(new($"The unique index '{index}' takes no new key yet. {reason}", (int)RefusalCode.Replacing));
 
     /// <summary>Collects the keys that a record did not have before the command. Call it before the index is updated.</summary>
     public static void FindAdded(DeclaredIndex unique, SelectedRecord record, IAccompaniedCommand command, List<AddedKey> added)
@@ -88,7 +92,5 @@ internal readonly record struct AddedKey(DeclaredIndex Index, byte[] Key)
     private static bool IsReady(DeclaredIndex unique, IStateReader entries) =>
         IndexHeader.Find(entries, unique.Index.Name) is { Phase: IndexPhase.Ready } header && header.Id == unique.Id;
 
-    /// <remarks>Callers of all releases repeat a write with this code, for twice their time limit.</remarks>
-    private static CommandRefusedException NotYet(DeclaredIndex unique, string reason) =>
-        new(new($"The unique index '{unique.Index.Name}' takes no new key yet. {reason}", (int)RefusalCode.Replacing));
+    private static CommandRefusedException NotYet(DeclaredIndex unique, string reason) => NotYet(unique.Index.Name, reason);
 }

@@ -20,7 +20,7 @@ internal abstract class DerivedTable(string name) : ProviderTable<DerivedTable.S
     /// <summary>The numbers are sent between silos.</summary>
     internal enum StepKind : byte
     {
-        /// <summary>The data is the header.</summary>
+        /// <summary>The data is the header. In place of records, an index can have its <see cref="SelectorCode"/>.</summary>
         Create = 1,
 
         /// <summary>Adds some records. The data is the key at which the build continues; empty after the last.</summary>
@@ -38,6 +38,9 @@ internal abstract class DerivedTable(string name) : ProviderTable<DerivedTable.S
 
         /// <summary>Removes some deletions of a feed, up to the index in the data. The answer is empty if none is left.</summary>
         Sweep = 6,
+
+        /// <summary>Stores the <see cref="SelectorCode"/> of the leader's build.</summary>
+        Adopt = 7,
     }
 
     /// <summary>Creates a step. It has no effect if the header has changed since it was read.</summary>
@@ -62,7 +65,8 @@ internal abstract class DerivedTable(string name) : ProviderTable<DerivedTable.S
     public override void NameRecords(ReadOnlySpan<byte> key, ReadOnlyMemory<byte> payload, INeededRecords needed)
     {
         // The leader has just read the states of a build's step.
-        if (Read(key, payload) is not { Kind: not StepKind.Fill, Records: [_, ..] records } || !needed.TryGet(key, out var stored))
+        if (Read(key, payload) is not { Kind: not (StepKind.Fill or StepKind.Create), Records: [_, ..] records }
+            || !needed.TryGet(key, out var stored))
             return;
         var header = IndexHeader.Decode(key, stored.Value, stored.Version);
         var states = needed.Of(header.Source.Layout.Table);
@@ -106,7 +110,10 @@ internal abstract class DerivedTable(string name) : ProviderTable<DerivedTable.S
         switch (command.Kind, header?.Phase)
         {
             case (StepKind.Create, null):
-                Create(IndexHeader.Decode(context.Key, command.Data, 0), state);
+                var created = IndexHeader.Decode(context.Key, command.Data, 0);
+                Create(created, state);
+                if (command.Records is [var selector])
+                    state.Put(created.Keys.Selector, selector.Span);
                 context.Cache.Clear();
                 return CommandOutcome.Ok();
             case (StepKind.Drop, not null):

@@ -17,8 +17,8 @@ namespace Orleans.Replication.Providers.StateRules.Indexes;
 /// <summary>
 /// Repairs entries that another build has derived. An unchanged selector can give other keys, for example after a member
 /// was inserted into an enum. The first leadership of a process compares all states with their reverse records. A later
-/// one takes a sample, and goes on to all others after a difference. A unique index is incomplete from that difference on:
-/// see <see cref="RepairMark"/>. All indexes of a state share one pass, and an index that this leadership has built needs none.
+/// one takes a sample, and goes on to all others after a difference. While an index has a <see cref="RepairMark"/>,
+/// all states are compared. All indexes of a state share one pass, and an index that this leadership has built needs none.
 /// </summary>
 internal sealed partial class IndexAudit(DeclaredRules own, IndexBuilds builds, [SiloClock] TimeProvider time, ILoggerFactory loggers)
     : IJobSource

@@ -31,6 +31,9 @@ internal sealed record IndexHeader(string Name, StateSource Source, string Codec
     /// <summary>The version of the record; 0 if it is not stored.</summary>
     public long Version { get; init; }
 
+    /// <summary>For a query: the selector that this silo declares. It is not part of the record.</summary>
+    public SelectorCode Selector { get; init; }
+
     public string Id => DeclaredIndex.IdOf(Name, Source, Codec);
 
     public IndexKeys Keys { get; } = new(Name);
@@ -81,6 +84,7 @@ internal sealed record IndexHeader(string Name, StateSource Source, string Codec
 /// <remarks>
 /// <code>
 /// 0 | name                              the header
+/// 1 | name | 0                          the fingerprint of the selector
 /// 1 | name | 1 | key | 0 0 | grain key  an entry, without a value
 /// 1 | name | 2 | key of the state       the reverse record: the keys of the state's entries, or nothing for a skipped state
 /// 1 | name | 3 | key of the state       why the state is skipped
@@ -100,6 +104,9 @@ internal sealed class IndexKeys(string name)
 
     /// <summary>The start of all records but the header.</summary>
     public byte[] Records => _prefix;
+
+    /// <summary>The record with the <see cref="SelectorCode"/>.</summary>
+    public byte[] Selector => [.. _prefix, 0];
 
     /// <summary>The length of a key before its <see cref="PositionOf"/>, or before the key of its state.</summary>
     public int PrefixBytes => _prefix.Length + 1;

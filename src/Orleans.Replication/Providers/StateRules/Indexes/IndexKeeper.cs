@@ -68,7 +68,8 @@ internal sealed partial class IndexKeeper(
                     var created = new IndexHeader(name, declared.State.Source, declared.Index.Codec.Name, IndexPhase.Building);
                     if (obstacle is not null)
                         return;
-                    await steps.RunAsync(run, () => ToCommand(created, StepKind.Create, created.Encode())).ConfigureAwait(false);
+                    byte[][] selector = group.ClusterVersion >= SelectorCode.Since ? [declared.Selector.Encode()] : [];
+                    await steps.RunAsync(run, () => ToCommand(created, StepKind.Create, created.Encode(), selector)).ConfigureAwait(false);
                     break;
                 case { Phase: IndexPhase.Dropped } header:
                     LogDropped(name, group.Name);
@@ -79,6 +80,10 @@ internal sealed partial class IndexKeeper(
                     if (!silos.IsUndeclared(header.Id))
                         return;
                     await steps.RunAsync(run, () => ToCommand(header, StepKind.Drop)).ConfigureAwait(false);
+                    break;
+                case { } header when group.ClusterVersion >= SelectorCode.Since
+                    && SelectorCode.Find(group.GetReader(TableName), header) != declared!.Selector:
+                    await steps.RunAsync(run, () => ToCommand(header, StepKind.Adopt)).ConfigureAwait(false);
                     break;
                 case { } header when diversion is { IsCertain: true } && !IsBlocked(group, header):
                     await steps.RunAsync(run, () => Block(header, diversion.Reason)).ConfigureAwait(false);

@@ -69,9 +69,11 @@ internal sealed record IndexPart(IndexHeader? Header, List<byte[]> Positions, st
     private sealed class Status(string group, IndexHeader index)
     {
         private readonly RecordRange _head = RecordRange.Key(index.Keys.Header);
+        private readonly RecordRange _selector = RecordRange.Key(index.Keys.Selector);
         private readonly RecordRange _skipped = RecordRange.Prefix(index.Keys.Skipped([])) with { MaxRecords = 1 };
         private IndexHeader? _stored;
         private string? _skipReason;
+        private bool _hasOtherSelector;
 
         public IndexHeader? Header => _stored?.Id == index.Id ? _stored : null;
 
@@ -81,6 +83,8 @@ internal sealed record IndexPart(IndexHeader? Header, List<byte[]> Positions, st
         public string? Gap => Header switch
         {
             null => _stored is null ? NotCreated(group) : $"Group '{group}' has another index with this name.",
+            { Phase: IndexPhase.Ready } when _hasOtherSelector =>
+                $"Group '{group}' has the keys of another selector than this silo declares. Finish the rollout.",
             { Phase: IndexPhase.Ready } => _skipReason is null ? null : $"It has skipped a state. {_skipReason}",
             { Phase: IndexPhase.Building } header => $"It is being built: group '{group}' has read {header.Done} records. Retry later.",
             _ => $"Group '{group}' erases it, for a rebuild or after a rollback. It returns if all silos declare it.",
@@ -88,7 +92,7 @@ internal sealed record IndexPart(IndexHeader? Header, List<byte[]> Positions, st
 
         /// <summary>The entries come last, so that a long count fails at its start if the index is incomplete.</summary>
         public RecordScan ScanWith(RecordRange? entries) =>
-            new(IndexTable.TableName, entries is { } wanted ? [_head, _skipped, wanted] : [_head, _skipped])
+            new(IndexTable.TableName, entries is { } wanted ? [_head, _selector, _skipped, wanted] : [_head, _selector, _skipped])
             {
                 Subject = index.Source.Sample,
             };
@@ -98,6 +102,8 @@ internal sealed record IndexPart(IndexHeader? Header, List<byte[]> Positions, st
         {
             if (record.Key.Span.SequenceEqual(_head.First.Span))
                 _stored = IndexHeader.Decode(record.Key.Span, record.Value, record.Version);
+            else if (record.Key.Span.SequenceEqual(_selector.First.Span))
+                _hasOtherSelector = index.Selector.Contradicts(SelectorCode.Decode(record.Value));
             else if (record.Key.Span.StartsWith(_skipped.First.Span))
                 _skipReason = FieldReader.Record(record.Value).Text();
             else

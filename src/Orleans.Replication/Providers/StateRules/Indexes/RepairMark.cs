@@ -7,12 +7,15 @@ using static Orleans.Replication.Providers.StateRules.Indexes.IndexTable;
 namespace Orleans.Replication.Providers.StateRules.Indexes;
 
 /// <summary>
-/// Makes a unique index incomplete while the <see cref="IndexAudit"/> repairs it. The mark is the record of a skipped state
-/// under a key that no state has. So it outlasts a leader, and all processes treat it like any other gap.
+/// Makes an index incomplete until the <see cref="IndexAudit"/> has compared all states: after a change of its selector, or
+/// after the first repair of a unique index. The mark is the record of a skipped state under a key that no state has. So it
+/// outlasts a leader, and all processes treat it like any other gap.
 /// </summary>
 internal static class RepairMark
 {
     public const string Reason = "Some states have the keys of another build. They are being repaired.";
+
+    public const string OfSelector = "Its selector has changed, so all states are being compared with their keys.";
 
     public static bool IsIn(IStateReader index, DeclaredIndex declared) =>
         index.TryGet(new IndexKeys(declared.Index.Name).Skipped(declared.State.Source.Prefix), out _);

@@ -107,7 +107,7 @@ internal sealed class SelectedRecord(ReadOnlyMemory<byte> key, StateRecord recor
             return new([], access.DescribeWaiting(Key, record));
         var grain = source.GrainOf(Key);
         var (state, otherwise) = _read ??= Read(access, grain);
-        return state is null ? otherwise : Selection.Of(index.Index, state, grain);
+        return state is null ? otherwise : index.Running.Run(index.Index, state, grain);
     }
 
     /// <remarks>

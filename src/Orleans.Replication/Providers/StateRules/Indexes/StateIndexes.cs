@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Cluster.Migrations;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Model;
@@ -79,9 +80,13 @@ internal sealed class StateIndexes(
 
     /// <summary>Reads the header of an index in the group <c>default</c>.</summary>
     /// <exception cref="ReplicationUnavailableException">It has none.</exception>
-    public async Task<IndexHeader> FindAsync(string name, CancellationToken cancellationToken) =>
-        await IndexHeader.FindAsync(routes.ClientOf(ReplicationGroups.Default), IndexTable.TableName, name, cancellationToken)
+    public async Task<IndexHeader> FindAsync(string name, CancellationToken cancellationToken)
+    {
+        var header = await IndexHeader.FindAsync(routes.ClientOf(ReplicationGroups.Default), IndexTable.TableName, name, cancellationToken)
             .ConfigureAwait(false) ?? throw Incomplete(name, IndexPart.NotCreated(ReplicationGroups.Default));
+        var declared = services.GetService<DeclaredRules>()?.Indexes.FirstOrDefault(index => index.Id == header.Id);
+        return header with { Selector = declared?.Selector ?? default };
+    }
 
     private static ReplicationUnavailableException Incomplete(string name, string reason) =>
         new($"Index '{name}' cannot give a complete answer. {reason}");

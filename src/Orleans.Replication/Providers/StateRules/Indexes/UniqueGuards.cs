@@ -24,7 +24,7 @@ internal sealed class UniqueGuards(DeclaredRules own, SiloRules silos, DataRoute
             return;
         RequireNoShards(new(version: 1, services.GetRequiredService<IClaimSource>().Own), "its settings name");
         var moves = services.GetServices<StoreMove>().Select(move => move.Mark).Where(mark => mark.IsMoveIn).ToList();
-        foreach (var (index, state) in own.Unique)
+        foreach (var (index, state, _) in own.Unique)
         {
             if (moves.Find(move => move.Provider == state.Source.Provider) is not { } move)
                 continue;
@@ -52,7 +52,7 @@ internal sealed class UniqueGuards(DeclaredRules own, SiloRules silos, DataRoute
 
     private void RequireNoShards(CatalogContent catalog, string origin)
     {
-        foreach (var (index, state) in own.Unique)
+        foreach (var (index, state, _) in own.Unique)
         {
             var provider = state.Source.Provider;
             var place = catalog.Find(provider)?.Move is { IsActive: true } move ? move.To : catalog.PlaceOf(provider);
