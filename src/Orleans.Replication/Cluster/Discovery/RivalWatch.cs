@@ -22,10 +22,23 @@ internal sealed class RivalWatch(SiloDiscovery discovery, GroupIdentities identi
     /// <summary>When each other cluster has last reported, by its incarnation.</summary>
     private readonly ConcurrentDictionary<string, long> _seenAt = new(StringComparer.Ordinal);
 
+    /// <summary>When each member has last refused the secret of this silo.</summary>
+    private readonly ConcurrentDictionary<string, long> _refusedAt = new(StringComparer.Ordinal);
+
+    /// <summary>
+    /// The text of an alarm; null if all members accept the secret. Members know each other by their keys, so nothing else fails
+    /// until a silo has a new address or a new disk.
+    /// </summary>
+    public string? OtherSecrets => _refusedAt.IsEmpty
+        ? null
+        : $"These members refuse the ClusterSecret of this silo: {string.Join(", ", _refusedAt.Keys.Order(StringComparer.Ordinal))}. "
+            + "Give all silos the same one. Until then, they cannot find each other at new addresses.";
+
     /// <summary>Runs until the token is cancelled.</summary>
     public async Task RunAsync(CancellationToken cancellationToken)
     {
         (discovery.DescribeCluster, discovery.Met) = (Describe, OnMet);
+        discovery.JudgedSecret = OnJudgedSecret;
         for (long? lookedAt = null; ; await Task.Delay(ShortInterval, time, cancellationToken).ConfigureAwait(false))
         {
             foreach (var gone in _seenAt.Where(seen => time.GetElapsedTime(seen.Value) > AlarmTime))
@@ -33,6 +46,9 @@ internal sealed class RivalWatch(SiloDiscovery discovery, GroupIdentities identi
                 if (_seenAt.TryRemove(gone))
                     identities.SetAlarm($"cluster {gone.Key}", null);
             }
+
+            foreach (var silent in _refusedAt.Where(refused => time.GetElapsedTime(refused.Value) > AlarmTime))
+                _refusedAt.TryRemove(silent);
 
             var isUrgent = !_seenAt.IsEmpty && identities.Suspension is null;
             if (Describe() is null || (lookedAt is { } at && !isUrgent && time.GetElapsedTime(at) < Interval))
@@ -54,6 +70,14 @@ internal sealed class RivalWatch(SiloDiscovery discovery, GroupIdentities identi
             Serves = group.IsServing && group.Started?.Engine.Leader is not null,
         }
         : null;
+
+    private void OnJudgedSecret(string peer, bool isAccepted)
+    {
+        if (!isAccepted && identities.Default?.IsMember(peer) == true)
+            _refusedAt[peer] = time.GetTimestamp();
+        else
+            _refusedAt.TryRemove(peer, out _);
+    }
 
     private void OnMet(string peer, ClusterReport other, bool isNamed)
     {

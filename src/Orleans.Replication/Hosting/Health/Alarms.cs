@@ -1,4 +1,5 @@
 using Microsoft.Extensions.DependencyInjection;
+using Orleans.Replication.Cluster.Discovery;
 using Orleans.Replication.Cluster.Identity;
 using Orleans.Replication.Cluster.Leaving;
 using Orleans.Replication.Cluster.Sites;
@@ -7,6 +8,7 @@ using Orleans.Replication.Jobs;
 using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Providers.Clustering.Gateways;
 using Orleans.Replication.Providers.GrainDirectories;
+using Orleans.Replication.Providers.StateRules;
 using Orleans.Replication.Raft.Diagnostics;
 using Orleans.Runtime;
 using static Orleans.Replication.Hosting.Health.Alarm;
@@ -114,7 +116,7 @@ internal static class Alarms
         {
             When = "the grains of a Raft grain directory wait for the lease of their silo",
             Remedy = "If all silos report it, restore the majority of 'default'. Otherwise, check this silo's network.",
-            Check = Of(services => services.GetService<SiloLease>() is { IsValid: false }
+            Check = Of(services => services.GetService<SiloLease>() is { HasLapsed: true }
                 && services.GetRequiredService<ISiloStatusOracle>().CurrentStatus == SiloStatus.Active
                 ? "The activation lease of this silo has lapsed, so its grains of the Raft grain directory wait."
                 : null),
@@ -234,11 +236,12 @@ internal static class Alarms
         new("rules", Warns, "An index, an expiry or a sweep does not work", "repair/alarms.md#an-index-or-an-expiry-does-not-work")
         {
             When = "an index, a trigger or a rule of expiry waits for a silo or a migration; an index has "
-                + "skipped a state; a trigger is paused, or its calls leave states due; a leader's job on "
+                + "skipped a state, or its selector hangs; a trigger is paused, or its calls leave states due; a leader's job on "
                 + "data has been stuck for a minute; or a grain keeps a deleted state",
             Remedy = "Run 'orleans-replication indexes' and 'expiry'. Finish the rollout, or correct what the message names.",
-            Check = Of(services =>
-                Loops.Join(services.GetService<LeaderJobs>()?.Problem, services.GetService<HeldCopies>()?.Problem)),
+            Check = Of(services => Loops.Join(
+                services.GetService<DeclaredRules>()?.Running.Problem, services.GetService<LeaderJobs>()?.Problem,
+                services.GetService<HeldCopies>()?.Problem)),
         },
         new("gateway", Warns, "The gateway is open", "repair/alarms.md#the-gateway-is-open")
         {
@@ -269,12 +272,13 @@ internal static class Alarms
         },
         new("settings", Warns, "Settings need attention", "repair/alarms.md#settings-and-clocks")
         {
-            When = "the process has settings that a new cluster refuses, a secret is a placeholder, or options have differed "
-                + "between silos for 15 minutes",
+            When = "the process has settings that a new cluster refuses, a secret is a placeholder, a member has another "
+                + "`ClusterSecret`, or options have differed between silos for 15 minutes",
             Remedy = "Correct the named settings, and restart the silos one at a time.",
             Check = Of(services => Loops.Join(
             [
                 .. services.GetService<SettingDoubts>()?.All ?? [], services.GetService<SameSettings>()?.Problem,
+                services.GetService<RivalWatch>()?.OtherSecrets,
             ])),
         },
         new("leader", Fails, "A group has no leader", "repair/alarms.md#a-group-commits-nothing")

@@ -40,6 +40,7 @@ internal sealed partial class SiloLease : ILifecycleParticipant<ISiloLifecycle>,
 
     /// <summary>A copy of <see cref="LeaseHolder.ValidUntil"/> in ticks, which each call reads without the lock.</summary>
     private long _validUntil;
+    private volatile bool _isUsed;
 
     public SiloLease(
         ILeaseClient client, IOptions<RaftReplicationOptions> options, IOptions<SiloMessagingOptions> messaging, ILocalSiloDetails self,
@@ -53,7 +54,7 @@ internal sealed partial class SiloLease : ILifecycleParticipant<ISiloLifecycle>,
         _losses = _meter.CreateCounter<long>(
             "orleans.replication.lease.lost", "{lease}", "How often this silo has lost its activation lease.");
         _meter.CreateObservableGauge(
-            "orleans.replication.lease.lapsed", () => IsValid ? 0 : 1,
+            "orleans.replication.lease.lapsed", () => HasLapsed ? 1 : 0,
                 description: "1 while the grains of the directory on this silo wait for its lease.");
     }
 
@@ -66,6 +67,9 @@ internal sealed partial class SiloLease : ILifecycleParticipant<ISiloLifecycle>,
     /// <summary>True while the activations under the current lease may work.</summary>
     public bool IsValid =>
         Volatile.Read(ref _validUntil) is var until && (until == long.MaxValue || Now.Ticks < until) && !_former.IsFolderUnlocked;
+
+    /// <summary>True while activations must wait for the lease. A silo without a Raft directory takes no lease.</summary>
+    public bool HasLapsed => _isUsed && !IsValid;
 
     /// <summary>The number of the current lease.</summary>
     public long Number
@@ -146,6 +150,7 @@ internal sealed partial class SiloLease : ILifecycleParticipant<ISiloLifecycle>,
     public void Participate(ISiloLifecycle observer)
     {
         ArgumentNullException.ThrowIfNull(observer);
+        _isUsed = true;
 
         // A call that waits for the lease would keep its grain from deactivating. So the waiting ends first.
         observer.Subscribe(nameof(SiloLease), ServiceLifecycleStage.Last, static _ => Task.CompletedTask, _ => _stopping.CancelAsync());

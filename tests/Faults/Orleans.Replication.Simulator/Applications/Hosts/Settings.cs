@@ -56,6 +56,8 @@ internal sealed record Settings(OtherStore OldStore, OtherStore NextStore)
 
     public bool HasRaftAsDefaultDirectory { get; init; } = true;
 
+    public bool HasNamedDirectory { get; init; } = true;
+
     /// <summary>True for a build with <see cref="OrdinaryGrain"/> and its provider.</summary>
     public bool HasOrdinaryGrains { get; init; }
 
@@ -161,10 +163,11 @@ internal sealed record Settings(OtherStore OldStore, OtherStore NextStore)
             .AddRaftGrainStorage("PubSubStore", options => options.Group = Place)
             .AddRaftLogConsistencyProviderAsDefault(options => options.Group = Place)
             .AddRaftTransactionalStateStorageAsDefault(options => options.Group = Place)
-            .AddRaftGrainDirectory(Directory, options => options.Group = Place)
             .AddRaftJournalStorageAsDefault(options => options.Group = Place)
             .UseJsonJournalFormat(new DefaultJsonTypeInfoResolver())
             .AddRaftStreams(Streams, ConfigureStreams);
+        if (HasNamedDirectory)
+            silo.AddRaftGrainDirectory(Directory, options => options.Group = Place);
         AddStores(silo);
         silo.Services.Configure<RaftGrainDirectoryOptions>(
             GrainDirectoryAttribute.DEFAULT_GRAIN_DIRECTORY, options => options.Group = Place);
