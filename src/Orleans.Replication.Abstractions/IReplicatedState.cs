@@ -102,8 +102,9 @@ public interface IReplicatedState<TState>
     /// </summary>
     /// <param name="state">The new state.</param>
     /// <param name="expectedVersion">
-    /// The version that the state must have; 0 when it must not exist; null for no condition. A replicated grain gets
-    /// an exception for null. If the last write is meant to win, call <c>OverwriteAsync</c>.
+    /// The version that the state must have; 0 when it must not exist. Null means the version that this grain call or request
+    /// has read, and no condition if it has read none. A replicated grain gets an exception for null. If the last write is
+    /// meant to win, call <c>OverwriteAsync</c>.
     /// </param>
     /// <param name="cancellationToken">Cancels the waiting, not the write.</param>
     /// <returns>The new version.</returns>

@@ -3,6 +3,7 @@ namespace Orleans.Replication;
 /// <summary>
 /// Writes in which the last one is meant to win, such as the time of the last visit. A
 /// <see cref="ReplicatedAttribute">replicated grain</see> gets an exception for other writes without a condition.
+/// For other callers, such a write expects the version that they have read.
 /// </summary>
 public static class OverwriteExtensions
 {
@@ -36,7 +37,7 @@ public static class OverwriteExtensions
             return dictionary.SetAsync(key, value, expectedVersion: null, timeToLive, cancellationToken);
     }
 
-    /// <summary>Declares that the transaction may replace states and items, although it requires no version.</summary>
+    /// <summary>Declares that the transaction may replace states and items, whatever their versions.</summary>
     /// <returns>The transaction.</returns>
     public static GroupTransaction AllowOverwrite(this GroupTransaction transaction)
     {

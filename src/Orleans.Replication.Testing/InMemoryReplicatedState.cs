@@ -37,7 +37,7 @@ public sealed class InMemoryReplicatedState<TState> : IReplicatedState<TState>, 
         var group = new InMemoryGroup(named.Group, services.GetRequiredService<OperationRunner>(), timeProvider ?? TimeProvider.System);
         try
         {
-            _state = new ReplicatedState<TState>(group, named, named.Grain, services);
+            _state = new ReplicatedState<TState>(group, named, named.Grain, services) { Guard = StateServices.Ordinary(group) };
         }
         catch (Exception error) when (MissingSerializer.IsCauseOf(error))
         {
@@ -51,8 +51,8 @@ public sealed class InMemoryReplicatedState<TState> : IReplicatedState<TState>, 
     /// </summary>
     public bool StrictGrains
     {
-        get => _state.Guard is not null;
-        init => _state.Guard = value ? StateServices.Strict : null;
+        get => _state.Guard == StateServices.Strict;
+        init => _state.Guard = value ? StateServices.Strict : _state.Guard;
     }
 
     /// <inheritdoc/>

@@ -21,6 +21,10 @@ internal static class StateServices
     public static WriteGuard Strict { get; } =
         new(new(isStrict: true, NullLogger.Instance), isReplicatedGrain: true, declarations: null);
 
+    /// <summary>Checks writes as a silo does for any other caller.</summary>
+    public static WriteGuard Ordinary(InMemoryGroup group) =>
+        new(new(isStrict: true, NullLogger.Instance), isReplicatedGrain: false, declarations: null) { Cluster = group };
+
     public static IServiceProvider Create(Action<ISerializerBuilder>? configure)
     {
         var services = new ServiceCollection()

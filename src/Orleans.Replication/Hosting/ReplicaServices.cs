@@ -26,6 +26,7 @@ using Orleans.Replication.Providers.Clustering.Connections;
 using Orleans.Replication.Providers.GrainDirectories;
 using Orleans.Replication.Providers.Placement;
 using Orleans.Replication.Providers.States;
+using Orleans.Replication.Providers.States.Checks;
 using Orleans.Replication.Providers.States.Collections;
 using Orleans.Replication.Providers.States.Leased;
 using Orleans.Replication.Providers.Streams;
@@ -177,6 +178,7 @@ internal static class ReplicaServices
     {
         services.AddStates();
         StreamFilters.AddTo(services);
+        ReadVersionsFilter.AddTo(services);
         return services;
     }
 

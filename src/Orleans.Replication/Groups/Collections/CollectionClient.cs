@@ -16,6 +16,8 @@ internal sealed class CollectionClient(IGroupClient group, byte[] header, GrainI
 
     public IGroupClient Group => group;
 
+    public byte[] Origin => _origin;
+
     public byte[] Header => header;
 
     public TimeProvider Time => time;
@@ -46,14 +48,15 @@ internal sealed class CollectionClient(IGroupClient group, byte[] header, GrainI
 
     /// <summary>Commits a change, and disposes the writer.</summary>
     /// <returns>The answer.</returns>
-    public ValueTask<ReadOnlyMemory<byte>> ProposeAsync(FieldWriter change, CancellationToken cancellationToken) =>
-        ProposeAsync(change, layout: [], cancellationToken);
+    public async ValueTask<ReadOnlyMemory<byte>> ProposeAsync(FieldWriter change, CancellationToken cancellationToken) =>
+        (await ProposeAsync(change, layout: [], cancellationToken).ConfigureAwait(false)).Payload;
 
     /// <summary>
     /// Commits an operation. Repeats it with its layout, if the leader <see cref="Rejection.AsksForLayout">asks for
     /// that</see>.
     /// </summary>
-    public async ValueTask<ReadOnlyMemory<byte>> ProposeAsync(
+    /// <returns>The answer, and the version of the collection; that is 0 if it has no record.</returns>
+    public async ValueTask<CommandResult> ProposeAsync(
         FieldWriter change, byte[] layout, CancellationToken cancellationToken)
     {
         if ((CollectionRequest)change.WrittenMemory.Span[0] is CollectionRequest.Set or CollectionRequest.Append or CollectionRequest.Apply)
@@ -66,7 +69,7 @@ internal sealed class CollectionClient(IGroupClient group, byte[] header, GrainI
             result = await group.ProposeAsync(command, cancellationToken).ConfigureAwait(false);
         }
 
-        return result.Status == CommandStatus.Ok ? result.Payload : throw Rejection.Decode(result.Payload);
+        return result.Status == CommandStatus.Ok ? result : throw Rejection.Decode(result.Payload);
     }
 
     /// <summary>Commits a change that answers a number.</summary>

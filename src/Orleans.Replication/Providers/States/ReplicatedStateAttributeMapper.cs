@@ -64,9 +64,8 @@ internal sealed class ReplicatedStateAttributeMapper : IAttributeToFactoryMapper
         CollectionsOf(context, metadata, guard: null)
             .Open(new LogReference<T>(context.GrainId, metadata.StateName, metadata.Group));
 
-    private static WriteGuard? GuardOf(IGrainContext context, bool isReplicatedGrain) =>
-        isReplicatedGrain
-            ? new(context.ActivationServices.GetRequiredService<Strictness>(), isReplicatedGrain, declarations: null) : null;
+    private static WriteGuard GuardOf(IGrainContext context, bool isReplicatedGrain) =>
+        new(context.ActivationServices.GetRequiredService<Strictness>(), isReplicatedGrain, declarations: null);
 
     private static CollectionSource CollectionsOf(IGrainContext context, ReplicatedStateAttribute metadata, WriteGuard? guard)
     {

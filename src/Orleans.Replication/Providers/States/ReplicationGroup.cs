@@ -10,6 +10,7 @@ using Orleans.Replication.Providers.States.Checks;
 using Orleans.Replication.Providers.States.Collections;
 using Orleans.Replication.Providers.States.Leased;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.StateMachine;
 using Orleans.Replication.Serialization.Classes;
 using Orleans.Replication.Serialization.States;
 using Orleans.Runtime;
@@ -145,6 +146,15 @@ internal sealed class TransactionEncoder(string group, IServiceProvider services
 
     /// <summary>The layout of each operation, and the first step that has it.</summary>
     private readonly Dictionary<byte[], int> _layouts = [];
+
+    /// <summary>The conditions that follow from the caller's reads. They come after those of the application.</summary>
+    private readonly List<(ReadVersions Reads, byte[] Item, object? Value)> _implied = [];
+
+    /// <summary>What the steps may change; without an item, all items.</summary>
+    private readonly List<(ReadVersions Reads, byte[]? Item)> _touched = [];
+
+    /// <summary>The states and items that have a condition with a version.</summary>
+    private readonly HashSet<byte[]> _versioned = new(ByteKeyComparer.Instance);
     private CollectionSteps? _collections;
     private List<(int Step, StepKeeper Keep)>? _keepers;
 
@@ -155,7 +165,10 @@ internal sealed class TransactionEncoder(string group, IServiceProvider services
     public ICollectionVisitor Collections => _collections ??= new(this, group, services);
 
     /// <summary>Null if no write of this caller needs a check.</summary>
-    public WriteGuard? Guard { get; private init; }
+    public WriteGuard? Guard { get; init; }
+
+    /// <summary>The advice in the error for a write that would undo another one.</summary>
+    public string HowToOverwrite { get; init; } = Intended;
 
     /// <summary>Null also if the transaction may replace data. Its conditions are added before its steps.</summary>
     public WriteGuard? OverwriteGuard =>
@@ -193,6 +206,26 @@ internal sealed class TransactionEncoder(string group, IServiceProvider services
     {
         _conditions.Add(new(key, version));
         _required.Add((grain, name, version));
+        if (version is not null)
+            _versioned.Add(key);
+    }
+
+    /// <summary>Notes that a step may change a state, an item, or without an item, a whole dictionary.</summary>
+    public void NoteChange(byte[] key, byte[]? item)
+    {
+        if (Guard?.VersionsOf(group, key) is { } reads)
+            _touched.Add((reads, item));
+    }
+
+    /// <summary>Notes that a step replaces a state or an item. If the caller has read it, it must still have that version.</summary>
+    public void NoteReplacement(byte[] key, byte[] item, object? value)
+    {
+        NoteChange(key, item);
+        byte[] whole = [.. key, .. item];
+        if (MayOverwrite || Guard?.VersionsOf(group, key) is not { } reads || reads.Find(item, value) is not { } seen || !_versioned.Add(whole))
+            return;
+        _conditions.Add(new(whole, seen.Expected));
+        _implied.Add((reads, item, value));
     }
 
     public void AddStep(GrainId grain, string name, TransactionBody.Step step)
@@ -218,6 +251,7 @@ internal sealed class TransactionEncoder(string group, IServiceProvider services
         states.Serialize(value, record, key);
         CheckReference(state);
         OverwriteGuard?.CheckReplacement(state.Grain, state.StateName, Intended);
+        NoteReplacement(key, ReadVersions.Whole, value);
         AddStep(StateCommandKind.Write, state, record.WrittenMemory);
         if (!states.Keeper.IsNeeded || _steps.Exists(step => step.Kind == StateCommandKind.Clear && step.Key.Span.SequenceEqual(key)))
             return;
@@ -253,7 +287,8 @@ internal sealed class TransactionEncoder(string group, IServiceProvider services
     /// <summary>Encodes the whole command.</summary>
     public Command Encode(ReadOnlySpan<byte> origin)
     {
-        var payload = StateCommand.Begin(_collections is null ? StateCommandKind.Transact : StateCommandKind.TransactWithCollections, origin);
+        var hasCollections = _collections is not null || _steps.Exists(step => step.Kind == StateCommandKind.Collection);
+        var payload = StateCommand.Begin(hasCollections ? StateCommandKind.TransactWithCollections : StateCommandKind.Transact, origin);
         new TransactionBody(_conditions, _steps).Write(payload);
         return new Command(StatesTable.TableName, default, payload.WrittenMemory);
     }
@@ -263,18 +298,56 @@ internal sealed class TransactionEncoder(string group, IServiceProvider services
     public async ValueTask<TransactionResult> ProposeAsync(
         IGroupClient client, byte[] origin, CancellationToken cancellationToken)
     {
+        if (_conditions.Count + _steps.Count > GroupTransaction.MaxParts)
+        {
+            throw new ArgumentException(
+                $"This write replaces {_implied.Count} states or items that the caller has read. Each needs a condition, and that makes more "
+                + $"than {GroupTransaction.MaxParts} conditions and steps. Nothing was proposed. Write fewer at once. If the last write is "
+                + $"meant to win, {HowToOverwrite}.");
+        }
+
         foreach (var (step, keep) in _keepers ?? Enumerable.Empty<(int, StepKeeper)>())
             _steps[step] = _steps[step] with { Body = await keep(client, cancellationToken).ConfigureAwait(false) };
         var time = SiloTime.Of(services);
         var order = services.GetService<LeasedStates>()?.Order;
-        var answer = TransactionAnswer.Parse(
-            (await client.ProposeChangeAsync(Encode(origin), time, cancellationToken, order).ConfigureAwait(false)).Payload);
-        if (answer.Rejected is not { } rejected || !Rejection.AsksForLayout(rejected.Rejection))
-            return Decode(answer);
+        TransactionAnswer answer;
+        do
+        {
+            var result = await client.ProposeChangeAsync(Encode(origin), time, cancellationToken, order).ConfigureAwait(false);
+            answer = TransactionAnswer.Parse(result.Payload);
+        }
+        while (TryAddLayouts(answer) || TryFollowOwnChanges(answer));
+
+        if (answer.Version != 0)
+            _touched.ForEach(changed => changed.Reads.NoteCommand(changed.Item, answer.Version));
+        return Decode(answer);
+    }
+
+    private bool TryAddLayouts(TransactionAnswer answer)
+    {
+        if (_layouts.Count == 0 || answer.Rejected is not { } rejected || !Rejection.AsksForLayout(rejected.Rejection))
+            return false;
         foreach (var (layout, step) in _layouts)
             _steps[step] = _steps[step] with { Body = (byte[])[.. _steps[step].Body.Span, .. layout] };
-        return Decode(TransactionAnswer.Parse(
-            (await client.ProposeChangeAsync(Encode(origin), time, cancellationToken, order).ConfigureAwait(false)).Payload));
+        _layouts.Clear();
+        return true;
+    }
+
+    /// <summary>Corrects the implied conditions, if only these have failed.</summary>
+    /// <exception cref="VersionMismatchException">Somebody else has written. The caller does not expect a conflict as a result.</exception>
+    private bool TryFollowOwnChanges(TransactionAnswer answer)
+    {
+        if (answer.Conflicts.Count == 0 || answer.Conflicts.Any(conflict => conflict.Condition < _required.Count))
+            return false;
+        foreach (var (condition, found) in answer.Conflicts)
+        {
+            var (reads, item, value) = _implied[condition - _required.Count];
+            if (reads.Find(item, value)?.Explains(found) != true)
+                throw ReadVersions.Mismatch(_conditions[condition].Version ?? 0, found, HowToOverwrite);
+            _conditions[condition] = _conditions[condition] with { Version = found };
+        }
+
+        return true;
     }
 
     private TransactionResult Decode(TransactionAnswer answer)
@@ -298,15 +371,20 @@ internal sealed class TransactionEncoder(string group, IServiceProvider services
         if (answer.CancelledBy is { } step)
             return TransactionResult.Cancelled(new(_changed[step].Grain, _changed[step].StateName, step));
         return answer.Conflicts.Count > 0
-            ? TransactionResult.Refused([.. answer.Conflicts.Select(conflict => ToConflict(_required[conflict.Condition], conflict.Version))])
+            ? TransactionResult.Refused([.. answer.Conflicts.Where(conflict => conflict.Condition < _required.Count)
+                .Select(conflict => ToConflict(_required[conflict.Condition], conflict.Version))])
             : TransactionResult.Of(answer.Version, [.. _results.Select(result => result.Read(answer.Results[result.Step]))]);
     }
 
     private static TransactionConflict ToConflict((GrainId Grain, string StateName, long? Version) required, long found) =>
         new(required.Grain, required.StateName, required.Version, found);
 
-    private void AddStep<TState>(StateCommandKind kind, in StateReference<TState> state, ReadOnlyMemory<byte> body) =>
-        AddStep(state.Grain, state.StateName, new TransactionBody.Step(kind, KeyOf(state), body));
+    private void AddStep<TState>(StateCommandKind kind, in StateReference<TState> state, ReadOnlyMemory<byte> body)
+    {
+        var key = KeyOf(state);
+        NoteChange(key, ReadVersions.Whole);
+        AddStep(state.Grain, state.StateName, new TransactionBody.Step(kind, key, body));
+    }
 
     private void CheckReference<TState>(in StateReference<TState> state) =>
         Guard?.CheckReference(state.Grain, state.StateName, group, typeof(IReplicatedState<TState>));

@@ -25,6 +25,7 @@ internal sealed class CollectionSteps(TransactionEncoder encoder, string group, 
         encoder.OverwriteGuard?.CheckItem(dictionary.Grain, dictionary.StateName, header, key, TransactionEncoder.Intended);
         var values = new ItemSerializer<TValue>(services, header);
         EncodedItem[] items = [new(KeyCodec.Encode(key), values.Serialize(value))];
+        encoder.NoteReplacement(header, items[0].Key, value: null);
         Add(dictionary.Grain, dictionary.StateName, header, _ => DictionaryChanges.Set<TKey>(items, null, timeToLive));
         if (values.Keeper is null || _removed.Exists(IsItem))
             return;
@@ -42,12 +43,14 @@ internal sealed class CollectionSteps(TransactionEncoder encoder, string group, 
     public void Remove<TKey, TValue>(DictionaryReference<TKey, TValue> dictionary, TKey key) => Add(dictionary, header =>
     {
         _removed.Add((header, KeyCodec.Encode(key)));
+        encoder.NoteChange(header, _removed[^1].Key);
         return DictionaryChanges.Remove(key, expectedVersion: null);
     });
 
     public void Clear<TKey, TValue>(DictionaryReference<TKey, TValue> dictionary) => Add(dictionary, header =>
     {
         _removed.Add((header, null));
+        encoder.NoteChange(header, item: null);
         return CollectionClient.Begin(CollectionRequest.Clear);
     });
 
@@ -55,6 +58,7 @@ internal sealed class CollectionSteps(TransactionEncoder encoder, string group, 
     {
         Add(dictionary, header =>
             DictionaryChanges.Apply(change => encoder.WriteOperation<TValue, TResult>(operation, change, header)));
+        encoder.NoteChange(CollectionSource.HeaderOf(dictionary, group), item: null);
         CheckReference(dictionary);
     }
 

@@ -4,6 +4,7 @@ using Orleans.Replication.Groups.Collections;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Providers.States.Checks;
+using Orleans.Replication.Raft.StateMachine;
 using Orleans.Serialization;
 
 namespace Orleans.Replication.Providers.States.Collections;
@@ -16,38 +17,41 @@ internal sealed class ReplicatedDictionary<TKey, TValue>(
 {
     private const int PageItems = 1_000;
 
+    /// <summary>How far the clock of this process may be behind the group's time.</summary>
+    private static readonly TimeSpan MaxClockOffset = TimeSpan.FromSeconds(5);
+
     private readonly string _keyType = KeyCodec.Of<TKey>().Name;
     private readonly ItemSerializer<TValue> _values = new(services, client.Header);
+    private readonly ReadVersions? _reads = guard?.VersionsOf(reference.Group, client.Header);
 
     public DictionaryReference<TKey, TValue> Reference => reference;
 
     public ValueTask<DictionaryItem<TKey, TValue>?> TryGetValueAsync(
         TKey key, ReadConsistency? consistency, CancellationToken cancellationToken) =>
-        Noted(key, FindAsync(key, consistency, cancellationToken));
+        BeginRead(key).FindAsync(key, consistency, cancellationToken);
 
     public ValueTask<IReadOnlyList<DictionaryItem<TKey, TValue>>> GetManyAsync(
         IEnumerable<TKey> keys, ReadConsistency? consistency, CancellationToken cancellationToken) =>
-        Noted(key: null, FindManyAsync(keys, consistency, cancellationToken));
+        BeginRead(key: null).FindManyAsync(keys, consistency, cancellationToken);
 
     public ValueTask<bool> ContainsKeyAsync(TKey key, ReadConsistency? consistency, CancellationToken cancellationToken) =>
-        Noted(key, HasAsync(key, consistency, cancellationToken));
+        BeginRead(key).HasAsync(key, consistency, cancellationToken);
 
     public ValueTask<DictionaryPage<TKey, TValue>> GetRangeAsync(
         ItemRange<TKey> range, int maxItems, int maxBytes, ReadConsistency? consistency, CancellationToken cancellationToken) =>
-        Noted(key: null, ReadPageAsync(range, maxItems, maxBytes, consistency, cancellationToken));
+        BeginRead(key: null).ReadPageAsync(range, maxItems, maxBytes, consistency, cancellationToken);
 
     public IAsyncEnumerable<DictionaryItem<TKey, TValue>> EnumerateAsync(
-        ItemRange<TKey> range, ReadConsistency? consistency, CancellationToken cancellationToken)
-    {
-        guard?.NoteRead(client.Header, key: null);
-        return ReadAllAsync(range, consistency, cancellationToken);
-    }
+        ItemRange<TKey> range, ReadConsistency? consistency, CancellationToken cancellationToken) =>
+        BeginRead(key: null).ReadAllAsync(range, consistency, cancellationToken);
 
     /// <summary>The reads are not async methods, so that the guard's mark reaches their caller.</summary>
-    private ValueTask<T> Noted<T>(object? key, ValueTask<T> reading)
+    private ReplicatedDictionary<TKey, TValue> BeginRead(object? key)
     {
         guard?.NoteRead(client.Header, key);
-        return reading;
+        if (_reads is not null)
+            ReadVersions.BeginRead();
+        return this;
     }
 
     private async ValueTask<DictionaryItem<TKey, TValue>?> FindAsync(
@@ -84,6 +88,8 @@ internal sealed class ReplicatedDictionary<TKey, TValue>(
             var reader = FieldReader.Body(answer.Body);
             var (version, next, items) = (reader.Int64(), reader.Span().ToArray(), ReadItems(ref reader));
             range = new(next, range.End);
+            foreach (var item in items)
+                _reads?.NoteRead(item.Key, SeenOf(item), value: null);
 
             // A page can end early after many expired items. Callers take an empty page as the end.
             if (items.Length > 0 || next.Length == 0)
@@ -110,12 +116,51 @@ internal sealed class ReplicatedDictionary<TKey, TValue>(
     {
         if (expectedVersion is null)
             guard?.CheckItem(reference.Grain, reference.StateName, client.Header, key);
+        var followsRead = expectedVersion is null && !Overwriting.IsIntended;
         EncodedItem[] items = [new(KeyCodec.Encode(key), _values.Serialize(value))];
         if (expectedVersion != 0)
             await DictionaryChanges.KeepAsync<TKey, TValue>(client, items, _values, cancellationToken).ConfigureAwait(false);
-        return await client.ProposeForNumberAsync(DictionaryChanges.Set<TKey>(items, expectedVersion, timeToLive), cancellationToken)
-            .ConfigureAwait(false);
+        return followsRead && HasRead(items)
+            ? await SetAfterReadAsync(items, timeToLive, cancellationToken).ConfigureAwait(false)
+            : await SetEncodedAsync(items, expectedVersion, timeToLive, cancellationToken).ConfigureAwait(false);
     }
+
+    private bool HasRead(EncodedItem[] items) => Array.Exists(items, item => _reads?.Find(item.Key, value: null) is not null);
+
+    private async ValueTask<long> SetEncodedAsync(
+        EncodedItem[] items, long? expectedVersion, TimeSpan? timeToLive, CancellationToken cancellationToken)
+    {
+        var version = await client.ProposeForNumberAsync(DictionaryChanges.Set<TKey>(items, expectedVersion, timeToLive), cancellationToken)
+            .ConfigureAwait(false);
+        return NoteSet(items, version, timeToLive);
+    }
+
+    /// <summary>Only a transaction can expect another version for each item.</summary>
+    private async ValueTask<long> SetAfterReadAsync(EncodedItem[] items, TimeSpan? timeToLive, CancellationToken cancellationToken)
+    {
+        client.BeforeAdding?.Invoke();
+        var encoder = new TransactionEncoder(reference.Group, services) { Guard = guard, HowToOverwrite = "call OverwriteAsync" };
+        foreach (var item in items)
+            encoder.NoteReplacement(client.Header, item.Key, value: null);
+        var change = DictionaryChanges.Set<TKey>(items, expectedVersion: null, timeToLive).ToArray();
+        encoder.AddStep(reference.Grain, reference.StateName, new(StateCommandKind.Collection, client.Header, change));
+        var result = await encoder.ProposeAsync(client.Group, client.Origin, cancellationToken).ConfigureAwait(false);
+        return NoteSet(items, result.Version, timeToLive);
+    }
+
+    private long NoteSet(EncodedItem[] items, long version, TimeSpan? timeToLive)
+    {
+        var hasExpired = timeToLive is { } span ? ExpiresAt(client.Time.GetUtcNow().UtcTicks, span.Ticks) : null;
+        foreach (var item in items)
+            _reads?.NoteWrite(item.Key, version, hasExpired);
+        return version;
+    }
+
+    private SeenVersion SeenOf(StoredItem item) =>
+        new(item.Version) { HasExpired = item.Expiry == SweepTime.Never ? null : ExpiresAt(item.Expiry, after: 0) };
+
+    /// <summary>An item that has expired since its read was not removed by somebody else. So it may be set.</summary>
+    private Func<bool> ExpiresAt(long ticks, long after) => () => client.Time.GetUtcNow().UtcTicks + MaxClockOffset.Ticks - ticks >= after;
 
     public async ValueTask SetManyAsync(IEnumerable<KeyValuePair<TKey, TValue>> items, TimeSpan? timeToLive, CancellationToken cancellationToken)
     {
@@ -124,7 +169,9 @@ internal sealed class ReplicatedDictionary<TKey, TValue>(
         all.ForEach(item => guard?.CheckItem(reference.Grain, reference.StateName, client.Header, item.Key));
         EncodedItem[] encoded = [.. all.Select(item => new EncodedItem(KeyCodec.Encode(item.Key), _values.Serialize(item.Value)))];
         await DictionaryChanges.KeepAsync<TKey, TValue>(client, encoded, _values, cancellationToken).ConfigureAwait(false);
-        await client.ProposeAsync(DictionaryChanges.Set<TKey>(encoded, null, timeToLive), cancellationToken).ConfigureAwait(false);
+        _ = HasRead(encoded)
+            ? await SetAfterReadAsync(encoded, timeToLive, cancellationToken).ConfigureAwait(false)
+            : await SetEncodedAsync(encoded, expectedVersion: null, timeToLive, cancellationToken).ConfigureAwait(false);
     }
 
     public async ValueTask AddAsync(TKey key, TValue value, TimeSpan? timeToLive, CancellationToken cancellationToken)
@@ -146,11 +193,18 @@ internal sealed class ReplicatedDictionary<TKey, TValue>(
         }
     }
 
-    public async ValueTask<bool> RemoveAsync(TKey key, long? expectedVersion, CancellationToken cancellationToken) =>
-        await client.ProposeForNumberAsync(DictionaryChanges.Remove(key, expectedVersion), cancellationToken).ConfigureAwait(false) != 0;
+    public async ValueTask<bool> RemoveAsync(TKey key, long? expectedVersion, CancellationToken cancellationToken)
+    {
+        var removed = await client.ProposeForNumberAsync(DictionaryChanges.Remove(key, expectedVersion), cancellationToken).ConfigureAwait(false);
+        _reads?.NoteWrite(KeyCodec.Encode(key), version: 0);
+        return removed != 0;
+    }
 
-    public async ValueTask ClearAsync(CancellationToken cancellationToken) =>
+    public async ValueTask ClearAsync(CancellationToken cancellationToken)
+    {
         await client.ProposeAsync(CollectionClient.Begin(CollectionRequest.Clear), cancellationToken).ConfigureAwait(false);
+        _reads?.NoteWrite(item: null, version: 0);
+    }
 
     public async ValueTask<TResult> ApplyAsync<TResult>(IDictionaryOperation<TKey, TValue, TResult> operation, CancellationToken cancellationToken)
     {
@@ -158,8 +212,12 @@ internal sealed class ReplicatedDictionary<TKey, TValue>(
         var (sender, layout) = (services.GetRequiredService<OperationRunner>().Sender, Array.Empty<byte>());
         var change =
             DictionaryChanges.Apply(change => layout = sender.Write<TValue, TResult>(operation, change, client.Header));
-        return sender.Read<TResult>(
-            operation, await client.ProposeAsync(change, layout, cancellationToken).ConfigureAwait(false));
+        var result = await client.ProposeAsync(change, layout, cancellationToken).ConfigureAwait(false);
+        if (result.Version == 0)
+            _reads?.NoteWrite(item: null, version: 0);
+        else
+            _reads?.NoteCommand(item: null, result.Version);
+        return sender.Read<TResult>(operation, result.Payload);
     }
 
     public IAsyncEnumerable<DictionaryChange<TKey, TValue>> WatchAsync(long? fromVersion, CancellationToken cancellationToken) => fromVersion < 0
@@ -211,11 +269,20 @@ internal sealed class ReplicatedDictionary<TKey, TValue>(
     private async ValueTask<StoredItem[]> GetAsync(TKey[] keys, bool hasValues, ReadConsistency? consistency, CancellationToken cancellationToken)
     {
         var query = Begin(CollectionRequest.Get).Byte(hasValues ? (byte)1 : (byte)0).Count(keys.Length);
-        foreach (var key in keys)
-            query.Bytes(KeyCodec.Encode(key));
+        var encoded = Array.ConvertAll(keys, key => KeyCodec.Encode(key));
+        foreach (var key in encoded)
+            query.Bytes(key);
         var answer = await client.QueryAsync(query.ToArray(), consistency, cancellationToken).ConfigureAwait(false);
         var reader = FieldReader.Body(answer.Body);
-        return ReadItems(ref reader);
+        var items = ReadItems(ref reader);
+        if (_reads is not null)
+        {
+            var versions = items.ToLookup(item => item.Key, SeenOf, ByteKeyComparer.Instance);
+            foreach (var key in encoded)
+                _reads.NoteRead(key, versions[key].FirstOrDefault(), value: null);
+        }
+
+        return items;
     }
 
     private FieldWriter Begin(CollectionRequest kind) => CollectionClient.Begin(kind).Text(_keyType);
