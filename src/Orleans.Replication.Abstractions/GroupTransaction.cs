@@ -1,3 +1,4 @@
+using System.Numerics;
 using Orleans.Serialization;
 
 namespace Orleans.Replication;
@@ -88,8 +89,12 @@ public sealed class GroupTransaction
     /// Adds a step that runs an operation on the state. An exception rejects the whole transaction, and so does a result of
     /// false: the caller gets a <see cref="TransactionRejectedException"/>. To ignore that result, pass <c>out _</c>.
     /// </summary>
-    public GroupTransaction Apply<TState, TResult>(StateReference<TState> state, IReplicatedOperation<TState, TResult> operation) =>
-        Apply(state, operation, out _).RejectIfFalse<TResult>();
+    /// <exception cref="ArgumentException">The result is neither a number nor a <see cref="bool"/>, so it may be a refusal.</exception>
+    public GroupTransaction Apply<TState, TResult>(StateReference<TState> state, IReplicatedOperation<TState, TResult> operation)
+    {
+        RequireIgnorable(typeof(TResult), operation?.GetType());
+        return Apply(state, operation!, out _).RejectIfFalse<TResult>();
+    }
 
     /// <summary>
     /// Adds a step that runs an operation on the state.
@@ -171,9 +176,13 @@ public sealed class GroupTransaction
     /// Adds a step that runs an operation on a dictionary. An exception rejects the whole transaction, and so does a result of
     /// false: the caller gets a <see cref="TransactionRejectedException"/>. To ignore that result, pass <c>out _</c>.
     /// </summary>
+    /// <exception cref="ArgumentException">The result is neither a number nor a <see cref="bool"/>, so it may be a refusal.</exception>
     public GroupTransaction Apply<TKey, TValue, TResult>(
-        DictionaryReference<TKey, TValue> dictionary, IDictionaryOperation<TKey, TValue, TResult> operation) =>
-        Apply(dictionary, operation, out _).RejectIfFalse<TResult>();
+        DictionaryReference<TKey, TValue> dictionary, IDictionaryOperation<TKey, TValue, TResult> operation)
+    {
+        RequireIgnorable(typeof(TResult), operation?.GetType());
+        return Apply(dictionary, operation!, out _).RejectIfFalse<TResult>();
+    }
 
     /// <summary>
     /// Adds a step that runs an operation on a dictionary.
@@ -229,6 +238,22 @@ public sealed class GroupTransaction
         foreach (var part in _steps)
             part(visitor);
     }
+
+    /// <summary>Refuses a step whose result nobody takes, if that result could be a refusal which the transaction cannot recognize.</summary>
+    /// <param name="operation">Names the step in the error.</param>
+    internal static void RequireIgnorable(Type result, object? operation)
+    {
+        ArgumentNullException.ThrowIfNull(operation);
+        if (result == typeof(void) || result == typeof(ValueTuple) || result == typeof(bool) || IsNumber(result))
+            return;
+        throw new ArgumentException(
+            $"The step {operation} returns {result}, and nobody takes that result. If it is a refusal, the other steps would still be "
+            + "committed. To refuse, return a bool and add the step with ApplyOrCancel. If the other steps must be committed with any "
+            + "result, pass 'out _' to Apply.");
+    }
+
+    private static bool IsNumber(Type type) => type != typeof(char)
+        && (type.IsPrimitive || type.GetInterfaces().Any(one => one.IsGenericType && one.GetGenericTypeDefinition() == typeof(INumberBase<>)));
 
     /// <summary>A result of false that nobody takes is probably a refusal, so the other steps must not be committed.</summary>
     private GroupTransaction RejectIfFalse<TResult>() => typeof(TResult) == typeof(bool) ? CancelIfFalse(throws: true) : this;

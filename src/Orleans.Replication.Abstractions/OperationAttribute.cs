@@ -85,16 +85,19 @@ public static class OperationExtensions
     /// their objects have no effect.
     /// </param>
     /// <exception cref="ArgumentException">
-    /// The lambda is not one call of a valid operation, or an argument uses the state.
+    /// The lambda is not one call of a valid operation, or an argument uses the state. Or the method returns something other than a
+    /// number or a <see cref="bool"/>, which may be a refusal.
     /// </exception>
     public static GroupTransaction Apply<TState>(
         this GroupTransaction transaction, StateReference<TState> state, Expression<Action<TState>> call)
     {
         ArgumentNullException.ThrowIfNull(transaction);
         ArgumentNullException.ThrowIfNull(call);
-        return call.Body.Type == typeof(bool) || call.Body.Type == typeof(OperationResult<TState, bool>)
-            ? transaction.Apply(state, CallReader.Read<TState, bool>(call))
-            : transaction.Apply(state, CallReader.Read<TState, ValueTuple>(call));
+        if (call.Body.Type == typeof(bool) || call.Body.Type == typeof(OperationResult<TState, bool>))
+            return transaction.Apply(state, CallReader.Read<TState, bool>(call));
+        var step = CallReader.Read<TState, ValueTuple>(call);
+        GroupTransaction.RequireIgnorable(step.Method!.ResultType, step);
+        return transaction.Apply(state, step);
     }
 
     /// <summary>

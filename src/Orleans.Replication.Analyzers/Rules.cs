@@ -83,14 +83,15 @@ internal static class Rules
         "A parameter of a primary constructor is not stored",
         "Copy '{0}' into a member with [Id], and use only that member, because the parameter is not stored");
 
-    // An enum need not be a refusal, and a failed condition can mean "already done".
-    public static readonly DiagnosticDescriptor EnumIsIgnored = Create(
+    // Not a guess: such a step throws at run time.
+    public static readonly DiagnosticDescriptor RefusalIsIgnored = Create(
         "ORLREP016",
-        DiagnosticSeverity.Info,
-        "A transaction ignores an enum result",
-        "To refuse, return a bool, call ApplyOrCancel and take the reason from CancelledBy, because Apply commits all "
-        + "steps whichever value this operation returns");
+        DiagnosticSeverity.Warning,
+        "A transaction ignores a result that may be a refusal",
+        "Return a bool and call ApplyOrCancel, or pass 'out _' if no result is a refusal, because Apply throws for a result "
+        + "of this type that nobody takes");
 
+    // A failed condition can mean "already done".
     public static readonly DiagnosticDescriptor ResultIsDropped = Create(
         "ORLREP017",
         DiagnosticSeverity.Info,

@@ -11,7 +11,7 @@ public sealed class TransactionAnalyzer : DiagnosticAnalyzer
 {
     /// <inheritdoc/>
     public override ImmutableArray<DiagnosticDescriptor> SupportedDiagnostics { get; } =
-        [Rules.StaleTransaction, Rules.EnumIsIgnored, Rules.ResultIsDropped];
+        [Rules.StaleTransaction, Rules.RefusalIsIgnored, Rules.ResultIsDropped];
 
     /// <inheritdoc/>
     public override void Initialize(AnalysisContext context)
@@ -31,8 +31,8 @@ public sealed class TransactionAnalyzer : DiagnosticAnalyzer
         var parts = file.All<IInvocationOperation>().Where(TransactionParts.IsPart).ToList();
         if (parts.Count == 0)
             return;
-        foreach (var step in parts.Where(step => IsEnum(IgnoredResultOf(step, file))))
-            Report(Rules.EnumIsIgnored, step);
+        foreach (var step in parts.Where(step => MayBeRefusal(IgnoredResultOf(step, file))))
+            Report(Rules.RefusalIsIgnored, step);
 
         // The arguments are not marked here, because they would cover the findings of the steps.
         foreach (var call in DroppedResults.Find(file))
@@ -60,18 +60,17 @@ public sealed class TransactionAnalyzer : DiagnosticAnalyzer
             Diagnostic.Create(rule, (call.Syntax.ChildNodes().LastOrDefault() ?? call.Syntax).GetLocation()));
     }
 
-    private static bool IsEnum(ITypeSymbol? type)
-    {
-        if (type.Is("System", "Nullable`1"))
-            type = ((INamedTypeSymbol)type!).TypeArguments[0];
-        return type?.TypeKind == TypeKind.Enum;
-    }
+    /// <summary>The rule of <c>GroupTransaction.Apply</c>. A type parameter is only known at run time.</summary>
+    private static bool MayBeRefusal(ITypeSymbol? type) =>
+        type is { TypeKind: not (TypeKind.TypeParameter or TypeKind.Error) }
+        && type.SpecialType is not (SpecialType.System_Void or SpecialType.System_Boolean)
+        && !type.Is("System", "ValueTuple")
+        && (type.SpecialType == SpecialType.System_Char || !type.IsOrImplements("System.Numerics", "INumberBase`1"));
 
     /// <summary>Returns the result type of an <c>Apply</c> whose result is not taken; null for any other part.</summary>
     private static ITypeSymbol? IgnoredResultOf(IInvocationOperation step, SourceFile file)
     {
-        if (step.TargetMethod.Name != "Apply"
-            || (step.Argument("step") is { } asked && file.FirstIn<IDiscardOperation>(asked) is null))
+        if (step.TargetMethod.Name != "Apply" || step.Argument("step") is not null)
             return null;
         var result = step.Argument("call") is null ? step.TargetMethod.TypeArguments.Last() : MethodOf(step, file)?.ReturnType;
         if (result.Is(Symbols.Library, "OperationResult`2"))

@@ -2,7 +2,7 @@ using Orleans.Replication.Analyzers;
 
 namespace Orleans.Replication.Packages.Tests;
 
-/// <summary>The suggestions for an ignored enum of a step, and for a dropped result of a whole transaction.</summary>
+/// <summary>The messages for an ignored result of a step, and for a dropped result of a whole transaction.</summary>
 public sealed class IgnoredRefusalTests
 {
     /// <summary>Sends a transaction that can be cancelled.</summary>
@@ -10,21 +10,26 @@ public sealed class IgnoredRefusalTests
 
     [Theory]
     [InlineData("t.Apply(to, w => w.Pay()).Apply(to, w => w.Add());")]
-    [InlineData("t.Apply(to, w => w.Pay(), out _);")]
+    [InlineData("t.Apply(to, new Check<bool?>());")]
+    [InlineData("t.Apply(to, new Check<int?>());")]
+    [InlineData("t.Apply(to, new Check<char>());")]
+    [InlineData("t.Apply(to, new Check<string>());")]
+    [InlineData("t.Apply(to, new Check<Answer[]>());")]
     [InlineData("t.Apply(to, w => w.PayOrNull());")]
     [InlineData("t.Apply(to, w => w.Copy());")]
     [InlineData("t.Apply(to, new Check<Answer>());")]
-    [InlineData("t.Apply(to, new Check<Answer?>(), out var _);")]
+    [InlineData("t.Apply(to, new Check<Answer?>());")]
     [InlineData("t.Apply(items, new Check<Answer>());")]
-    public async Task An_ignored_enum_is_reported(string code) => Assert.Equal(["ORLREP016"], await RulesAsync(code));
+    public async Task An_ignored_result_that_may_be_a_refusal_is_reported(string code) => Assert.Equal(["ORLREP016"], await RulesAsync(code));
 
     [Theory]
     [InlineData("t.Apply(to, w => w.Pay(), out var step);")]
     [InlineData("t.Apply(items, new Check<Answer>(), out var step);")]
     [InlineData("t.Apply(to, w => w.Note(Enum.Parse<Answer>(\"Paid\")));")]
-    [InlineData("t.Apply(to, new Check<bool?>()).Apply(to, new Check<Answer[]>());")]
+    [InlineData("t.Apply(to, w => w.Pay(), out _).Apply(to, new Check<Answer?>(), out var _);")]
+    [InlineData("t.Apply(to, new Check<bool>()).Apply(to, new Check<decimal>()).Apply(to, new Check<ValueTuple>());")]
     [InlineData("await group.GetState(to).ApplyAsync(w => w.Pay());")]
-    public async Task A_step_that_ignores_no_enum_is_accepted(string code) => Assert.Empty(await RulesAsync(code));
+    public async Task A_step_that_ignores_no_refusal_is_accepted(string code) => Assert.Empty(await RulesAsync(code));
 
     [Theory]
     [InlineData("ApplyOrCancel(to, w => w.Take())")]

@@ -144,7 +144,7 @@ public sealed class OtherBuildTests
         var (state, items) = (rollout.State<Shelf<Added>>(), rollout.Dictionary<Shelf<Added>>());
         GroupTransaction Storing(Added item) => new GroupTransaction()
             .Apply(state.Reference, new VisitShelf<Added>()).Apply(state.Reference, new VisitShelf<Added>())
-            .Apply(items.Reference, new StoreItem<Added>(item));
+            .Apply(items.Reference, new StoreItem<Added>(item), out _);
 
         await RefusedAsync(rollout.TransactAsync(Storing(Owned)), "First.Owner");
         await rollout.TransactAsync(Storing(Owned with { Owner = null }));
