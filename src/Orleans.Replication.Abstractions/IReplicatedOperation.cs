@@ -102,15 +102,41 @@ internal sealed class OperationScope
 }
 
 /// <summary>The return value of an operation. A tuple converts to it: <c>return (newState, result);</c></summary>
+/// <remarks>An operation that returns <c>default</c> is rejected, because that would erase its state.</remarks>
 /// <param name="State">The new state.</param>
 /// <param name="Result">The result for the caller.</param>
 /// <typeparam name="TState">The state.</typeparam>
 /// <typeparam name="TResult">The result.</typeparam>
-public readonly record struct OperationResult<TState, TResult>(TState State, TResult Result)
+public readonly record struct OperationResult<TState, TResult>(TState State, TResult Result) : IOperationResult
 {
+    /// <summary>False only for <c>default</c>. So that differs from <c>(0, false)</c>.</summary>
+    private readonly bool _isConstructed = true;
+
+    /// <summary>The new state.</summary>
+    public TState State
+    {
+        get;
+        init
+        {
+            field = value;
+            _isConstructed = true;
+        }
+    } = State;
+
+    internal bool IsDefault => !_isConstructed;
+
+    (object? State, object? Result) IOperationResult.Parts => (IsDefault ? null : State, Result);
+
     /// <summary>Converts a tuple of the new state and the result for the caller.</summary>
     public static implicit operator OperationResult<TState, TResult>((TState State, TResult Result) outcome) =>
         new(outcome.State, outcome.Result);
+}
+
+/// <summary>An <see cref="OperationResult{TState, TResult}"/> of any types.</summary>
+internal interface IOperationResult
+{
+    /// <summary>The state is null for <c>default</c>, also if it is a struct.</summary>
+    (object? State, object? Result) Parts { get; }
 }
 
 /// <summary>

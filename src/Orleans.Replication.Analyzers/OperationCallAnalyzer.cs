@@ -11,7 +11,7 @@ public sealed class OperationCallAnalyzer : DiagnosticAnalyzer
 {
     /// <inheritdoc/>
     public override ImmutableArray<DiagnosticDescriptor> SupportedDiagnostics { get; } =
-        [Rules.CallInRead, Rules.WrongLambda, Rules.CallOnCopy];
+        [Rules.CallInRead, Rules.WrongLambda, Rules.CallOnCopy, Rules.DefaultErasesState];
 
     /// <inheritdoc/>
     public override void Initialize(AnalysisContext context)
@@ -24,8 +24,24 @@ public sealed class OperationCallAnalyzer : DiagnosticAnalyzer
             CheckCalls(model, file);
             foreach (var lambda in file.All<IAnonymousFunctionOperation>())
                 CheckLambda(model, file, lambda);
+            foreach (var erasing in file.All<IConversionOperation>().Where(MakesResult).SelectMany(result => DefaultsIn(result.Operand)))
+                model.ReportDiagnostic(Diagnostic.Create(Rules.DefaultErasesState, erasing.Syntax.GetLocation()));
         });
     }
+
+    private static bool MakesResult(IConversionOperation conversion) =>
+        conversion.OperatorMethod?.ContainingType.Is(Symbols.Library, "OperationResult`2") == true;
+
+    /// <summary>The leader cannot tell these from <c>(0, false)</c>.</summary>
+    private static IEnumerable<IOperation> DefaultsIn(IOperation tuple) => Graph.Reach(tuple, BranchesOf).OfType<IDefaultValueOperation>();
+
+    private static IEnumerable<IOperation> BranchesOf(IOperation value) => value switch
+    {
+        IConversionOperation conversion => [conversion.Operand],
+        IConditionalOperation { WhenFalse: { } other } choice => [choice.WhenTrue, other],
+        ISwitchExpressionOperation choice => choice.Arms.Select(arm => arm.Value),
+        _ => [],
+    };
 
     private static void CheckCalls(SemanticModelAnalysisContext context, SourceFile file)
     {

@@ -107,6 +107,12 @@ internal static class Rules
         "Give '{0}' a public constructor without parameters{1}, because '{2}' is otherwise 0, false or null when a "
         + "stored value lacks it");
 
+    public static readonly DiagnosticDescriptor DefaultErasesState = Create(
+        "ORLREP019",
+        DiagnosticSeverity.Warning,
+        "An operation returns default beside a tuple",
+        "Return the state and the result, because this default is a tuple, which replaces the state with 0 or null");
+
     private static DiagnosticDescriptor Create(string id, DiagnosticSeverity severity, string title, string message) => new(
         id,
         title,

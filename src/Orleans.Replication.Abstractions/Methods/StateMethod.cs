@@ -52,18 +52,17 @@ internal sealed class StateMethod
     private readonly MethodInfo _method;
 
     /// <summary>
-    /// The parts of the <see cref="OperationResult{TState, TResult}"/> that it returns; null if it changes its object.
+    /// The type of the state in the <see cref="OperationResult{TState, TResult}"/> that it returns; null if it changes its object.
     /// </summary>
-    private readonly (PropertyInfo State, PropertyInfo Result)? _parts;
+    private readonly Type? _returnedState;
 
     public StateMethod(Type state, MethodInfo method, string name, bool isUnique)
     {
         (_method, StateType, Name, ResultType) = (method, state, name, method.ReturnType);
         if (ResultType.IsGenericType && ResultType.GetGenericTypeDefinition() == typeof(OperationResult<,>))
         {
-            _parts = (ResultType.GetProperty(nameof(OperationResult<,>.State))!,
-                ResultType.GetProperty(nameof(OperationResult<,>.Result))!);
-            ResultType = _parts.Value.Result.PropertyType;
+            _returnedState = ResultType.GenericTypeArguments[0];
+            ResultType = ResultType.GenericTypeArguments[1];
         }
 
         Problem = FindProblem(isUnique) is { } problem ? $"The operation {state.Name}.{method.Name} {problem}." : null;
@@ -115,7 +114,7 @@ internal sealed class StateMethod
     public (object? State, object? Result) Invoke(object state, Span<object?> arguments)
     {
         var returned = Invoker.Invoke(state, arguments);
-        return _parts is var (after, result) ? (after.GetValue(returned), result.GetValue(returned)) : (state, returned);
+        return _returnedState is null ? (state, returned) : ((IOperationResult)returned!).Parts;
     }
 
     public override string ToString() => $"{StateType.Name}.{Name}";
@@ -130,8 +129,8 @@ internal sealed class StateMethod
             return "must not be async, return a task or use yield. For a change that needs I/O, use UpdateAsync";
         if (_method.GetParameters().Append(_method.ReturnParameter).Any(IsReference))
             return "must not take or return a ref, an out or a span";
-        var isRight = _parts is var (after, _)
-            ? after.PropertyType == StateType
+        var isRight = _returnedState is not null
+            ? _returnedState == StateType
             : !HasState(ResultType) && !StateType.IsDefined(typeof(ImmutableAttribute), inherit: false);
         return isRight ? null
             : $"must return an OperationResult<{StateType.Name}, TResult>, or else change a state without [Immutable] and not "

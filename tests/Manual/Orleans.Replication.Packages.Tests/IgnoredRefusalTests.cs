@@ -89,6 +89,19 @@ public sealed class IgnoredRefusalTests
     [InlineData("var u = t.RequireExists(to); u = new(); await group.TransactAsync(u.Clear(to));")]
     public async Task A_transaction_that_commits_or_throws_needs_no_check(string code) => Assert.Empty(await RulesAsync(code));
 
+    [Theory]
+    [InlineData("left < 1 ? default : (left - 1, true)", true)]
+    [InlineData("left switch { 0 => default, _ => (left - 1, true) }", true)]
+    [InlineData("left < 1 ? (default, false) : (left - 1, true)", false)]
+    [InlineData("left < 1 ? (left, default) : (0, false)", false)]
+    public async Task A_default_that_becomes_a_tuple_is_reported(string result, bool isReported)
+    {
+        var reported = await Analysis.RunAsync(
+            $"class Take {{ OperationResult<long, bool> Apply(long left) => {result}; }}", new OperationCallAnalyzer());
+
+        Assert.Equal(isReported ? ["ORLREP019"] : [], reported.Select(found => found.Rule));
+    }
+
     private static async Task<IEnumerable<string>> RulesAsync(string statements)
     {
         var code = $$"""

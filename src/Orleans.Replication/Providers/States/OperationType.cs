@@ -87,9 +87,13 @@ internal sealed class OperationType<TState, TResult>(
         object operation, ref OpenState state, in OperationContext context, ReadOnlySpan<byte> key, FieldWriter answer)
     {
         var before = (TState)state.Value!;
-        var (after, result) = ((IReplicatedOperation<TState, TResult>)operation).Apply(before, context);
-        if (after is null && before is not null && context.Scope is not { DeletesState: true }
-            && EqualityComparer<TResult>.Default.Equals(result, default) && !AllowsNull(operation.GetType()))
+        var returned = ((IReplicatedOperation<TState, TResult>)operation).Apply(before, context);
+        var (after, result) = returned;
+
+        // In 'refuses ? default : (state, true)', the default is a tuple, and so its result is constructed.
+        var isDefault = returned.IsDefault || (after is null && before is not null
+            && EqualityComparer<TResult>.Default.Equals(result, default) && !AllowsNull(operation.GetType()));
+        if (isDefault && context.Scope is not { DeletesState: true })
             throw new DefaultResultException(operation.GetType());
 
         Nesting.Serialize(results, result, answer, "The result of an operation on", key);

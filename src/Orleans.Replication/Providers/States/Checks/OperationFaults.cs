@@ -71,4 +71,4 @@ internal sealed partial class OperationFaults(ILogger logger, TimeProvider time)
 [SuppressMessage("Design", "CA1064", Justification = "Only its name and its message leave the leader.")]
 internal sealed class DefaultResultException(Type operation) : SystemException(
     $"{operation} has returned 'default', which would erase its state. Nothing was written. To change nothing, return "
-    + "(state, result). To store null, declare the state as nullable.");
+    + "(state, result). To store 0 or null, return it in such a tuple; null needs a nullable state.");

@@ -370,13 +370,13 @@ public sealed class OrdinaryCodeTests(OrdinaryCodeTests.Strict strict, OrdinaryC
     [GenerateSerializer]
     public sealed record Forget : IReplicatedOperation<Hits?, bool>
     {
-        public OperationResult<Hits?, bool> Apply(Hits? state, in OperationContext context) => default;
+        public OperationResult<Hits?, bool> Apply(Hits? state, in OperationContext context) => (null, false);
     }
 
     [GenerateSerializer]
     public sealed record Zero : IReplicatedOperation<int, bool>
     {
-        public OperationResult<int, bool> Apply(int state, in OperationContext context) => default;
+        public OperationResult<int, bool> Apply(int state, in OperationContext context) => (0, false);
     }
 
     [GenerateSerializer]
