@@ -65,7 +65,7 @@ public static class StateUpdateExtensions
                 var (before, version) = await (state is IUnsharedReads<TState> own
                     ? own.ReadUnsharedAsync(cancellationToken)
                     : state.ReadVersionedAsync(ReadConsistency.Linearizable, cancellationToken));
-                var after = await update(before);
+                var after = await (version == 0 && state is IUnsharedReads<TState> missing ? missing.CreateAsync(before, update) : update(before));
                 cancellationToken.ThrowIfCancellationRequested();
                 try
                 {
@@ -136,4 +136,7 @@ internal interface IUnsharedReads<TState>
 {
     /// <summary>A linearizable read that always decodes a new object.</summary>
     ValueTask<VersionedState<TState>> ReadUnsharedAsync(CancellationToken cancellationToken);
+
+    /// <summary>Runs the update of a missing state, and rejects a result that lacks an initial value. The last run counts.</summary>
+    Task<TState> CreateAsync(TState initial, Func<TState, Task<TState>> update);
 }

@@ -112,4 +112,6 @@ public sealed class InMemoryReplicatedState<TState> : IReplicatedState<TState>, 
 
     ValueTask<VersionedState<TState>> IUnsharedReads<TState>.ReadUnsharedAsync(CancellationToken cancellationToken) =>
         _state.ReadUnsharedAsync(cancellationToken);
+
+    Task<TState> IUnsharedReads<TState>.CreateAsync(TState initial, Func<TState, Task<TState>> update) => _state.CreateAsync(initial, update);
 }

@@ -34,6 +34,7 @@ internal static class StateServices
             .AddSingleton(provider => new WriteChecks(
                 isOn: true, provider.GetRequiredService<CodecProvider>(), TimeProvider.System, NullLogger.Instance))
             .AddSingleton(typeof(StateSerializer<>))
+            .AddSingleton(typeof(SkippedValues<>))
             .BuildServiceProvider();
 
         // Transactions use it from its creation on.

@@ -62,6 +62,7 @@ internal static class StatesServiceCollectionExtensions
         services.TryAddSingleton<FeedReader>();
         services.TryAddSingleton<IStateFeeds, StateFeeds>();
         services.TryAddSingleton(typeof(StateSerializer<>));
+        services.TryAddSingleton(typeof(SkippedValues<>));
         services.TryAddSingleton<IKeptRules, NotedRules>();
         services.AddHostedService<ValueRecorder>();
         services.AddSingleton<IReplicationGroup>(provider => new ReplicationGroup(ReplicationGroups.Default, provider));

@@ -46,6 +46,10 @@ internal abstract class OperationType
     public abstract void Apply(
         object operation, ref OpenState state, in OperationContext context, ReadOnlySpan<byte> key, FieldWriter answer);
 
+    /// <summary>Rejects the first operation on a state if its result lacks an <see cref="SkippedValues{TState}">initial value</see>.</summary>
+    /// <param name="copy">Returns a new copy of the operation.</param>
+    public abstract void CheckCreated(object? state, Func<object> copy, in OperationContext context);
+
     /// <summary>Encodes the state, and checks that it can be read again.</summary>
     /// <returns>Empty if the state has not changed. Valid until the next operation on this thread.</returns>
     public abstract ReadOnlyMemory<byte> Encode(
@@ -55,8 +59,8 @@ internal abstract class OperationType
 /// <inheritdoc/>
 /// <param name="parts">Null outside a silo. Only the speed depends on it.</param>
 internal sealed class OperationType<TState, TResult>(
-    StateSerializer<TState> states, Serializer<TResult> results, SerializerSessionPool sessions, InternalParts? parts = null)
-    : OperationType
+    StateSerializer<TState> states, Serializer<TResult> results, SerializerSessionPool sessions, InternalParts? parts = null,
+    SkippedValues<TState>? skipped = null) : OperationType
 {
     /// <summary>A smaller record has too few objects to gain from <see cref="_tables"/>.</summary>
     private const int LargeBytes = 4 << 10;
@@ -99,6 +103,15 @@ internal sealed class OperationType<TState, TResult>(
         Nesting.Serialize(results, result, answer, "The result of an operation on", key);
         state.MayBeSame &= ReferenceEquals(before, after) || operation is IMethodCall;
         state.Value = after;
+    }
+
+    /// <inheritdoc/>
+    public override void CheckCreated(object? state, Func<object> copy, in OperationContext context)
+    {
+        if (skipped?.Exist != true)
+            return;
+        var apart = context with { Scope = new() };
+        skipped.CheckOperation((TState)state!, other => ((IReplicatedOperation<TState, TResult>)copy()).Apply(other, apart).State);
     }
 
     /// <inheritdoc/>
