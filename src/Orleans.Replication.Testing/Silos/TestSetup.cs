@@ -4,6 +4,7 @@ using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Hosting;
 using Orleans.Replication.Model;
+using Orleans.Replication.Providers.States;
 using Orleans.TestingHost;
 
 namespace Orleans.Replication.Testing.Silos;
@@ -19,6 +20,10 @@ internal static class TestSetup
         services.AddOptions<RaftReplicationOptions>().PostConfigure<TestMember>(group.Configure);
         services.AddSingleton(new DevelopmentMode(IsActive: true));
         silo.AddRaftReplication().UseSmallCaches();
+
+        // Triggers follow the application's clock. The operations that they call must agree that a deadline has passed.
+        services.AddSingleton(provider =>
+            new OperationClock(provider.GetService<TimeProvider>() is var time && time != TimeProvider.System ? time : null));
 
         // With Orleans' connections in memory, no silo listens on its port. So running silos would count as lost.
         services.PostConfigure<RaftClusteringOptions>(options => options.VoteAgainstLostProcesses = false);

@@ -36,6 +36,22 @@ public sealed class TriggerTests
 
     [Fact]
     [Trait("Takes", "medium")]
+    public async Task Operations_see_the_fake_clock_that_triggers_follow()
+    {
+        var clock = new FakeTimeProvider(DateTimeOffset.UtcNow);
+        await using var cluster = await DeployAsync(
+            silo => silo.Services.AddSingleton<TimeProvider>(clock).UseTimeProviderForBackgroundAreas(TimeProvider.System));
+        var group = cluster.Silos[0].ServiceProvider.GetRequiredService<IReplicationGroup>();
+        var owner = GrainId.Create("clock", "one");
+
+        clock.Advance(TimeSpan.FromDays(2));
+
+        Assert.Equal(clock.GetUtcNow(), await group.GetState(new StateReference<int>(owner, "state")).ApplyAsync(new ReadClock()));
+        Assert.Equal(clock.GetUtcNow(), await group.GetDictionary(new DictionaryReference<int, int>(owner, "items")).ApplyAsync(new ReadClock()));
+    }
+
+    [Fact]
+    [Trait("Takes", "medium")]
     public async Task The_wait_for_a_paused_trigger_throws_with_the_reason()
     {
         await using var cluster = await DeployAsync(
@@ -112,6 +128,14 @@ public sealed class TriggerTests
             throw;
         }
     }
+}
+
+[GenerateSerializer, Alias("ReadClock")]
+public sealed record ReadClock : IReplicatedOperation<int, DateTimeOffset>, IDictionaryOperation<int, int, DateTimeOffset>
+{
+    public OperationResult<int, DateTimeOffset> Apply(int state, in OperationContext context) => (state, context.Timestamp);
+
+    public DateTimeOffset Apply(IDictionaryItems<int, int> items, in OperationContext context) => context.Timestamp;
 }
 
 [GenerateSerializer, Alias("Baton")]

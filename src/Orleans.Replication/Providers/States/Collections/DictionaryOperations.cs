@@ -27,7 +27,7 @@ internal sealed class DictionaryOperations(OperationRunner runner)
         {
             var contract = Contracts.GetOrAdd(read.GetType(), FindContract);
             var losses = runner.CheckBuild(operation, length, read, contract.Types);
-            return contract.Run(read, dictionary, header, runner.Services, losses, context);
+            return contract.Run(read, dictionary, header, runner.Services, losses, runner.WithClock(context));
         }
         catch (Exception error) when (error is not (IOException or Raft.RaftException))
         {
