@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Collections.Immutable;
 using System.Runtime.CompilerServices;
 using Microsoft.Extensions.DependencyInjection;
@@ -8,15 +9,18 @@ namespace Orleans.Replication.Providers.Storage.FailedWrites;
 
 /// <summary>
 /// Ends an activation whose call has left a change in memory that is not stored. That is a call that throws after a failed
-/// write, or that returns with a value which is refused for good. The activation saves that state no more, and Orleans
-/// forwards its waiting calls to the next one. Thread-safe.
+/// write, or that returns with a value which is refused for good. The activation saves that state no more, and its
+/// waiting calls go to the next one. Thread-safe.
 /// </summary>
 /// <remarks>
 /// The state is never rolled back. A grain that repeats its write would then store the former value, and report success.
 /// </remarks>
 internal sealed class FailedWriteFilter : IIncomingGrainCallFilter
 {
-    private readonly AsyncLocal<Call?> _current = new();
+    private readonly AsyncLocal<Action<FailedWrite>?> _current = new();
+
+    /// <summary>The streamed calls of an activation that have a failed write, and have not ended yet.</summary>
+    private readonly ConditionalWeakTable<IGrainContext, ConcurrentDictionary<Guid, Call>> _streamed = [];
 
     // An entry ends with its key, or when its note ends.
     private readonly ConditionalWeakTable<object, FailedWrite> _byState = [];
@@ -30,6 +34,8 @@ internal sealed class FailedWriteFilter : IIncomingGrainCallFilter
         if (services.Any(service => service.ServiceType == typeof(FailedWriteFilter)))
             return;
         services.AddSingleton<FailedWriteFilter>();
+        InternalParts.AddTo(services);
+        services.AddScoped<WaitingCalls>();
 
         // Before the filters of the application, because these may write states too.
         services.Insert(0, ServiceDescriptor.Singleton<IIncomingGrainCallFilter>(all => all.GetRequiredService<FailedWriteFilter>()));
@@ -43,7 +49,7 @@ internal sealed class FailedWriteFilter : IIncomingGrainCallFilter
             return null;
         var note = _byState.GetValue(state, _ => new(grain, etag => state.ETag = etag));
         _byError.AddOrUpdate(error, note);
-        _current.Value?.Add(note);
+        _current.Value?.Invoke(note);
         return note;
     }
 
@@ -58,14 +64,19 @@ internal sealed class FailedWriteFilter : IIncomingGrainCallFilter
 
     /// <inheritdoc/>
     /// <remarks>The tick of a timer has no caller that could rely on its error, and the next tick may save the state.</remarks>
-    public Task Invoke(IIncomingGrainCallContext context) =>
-        context.Grain is SystemTarget || context.TargetId.IsClient() || TimerTicks.IsTick(context) ? context.Invoke() : WatchAsync(context);
+    public Task Invoke(IIncomingGrainCallContext context)
+    {
+        if (context.Grain is SystemTarget || context.TargetId.IsClient() || TimerTicks.IsTick(context))
+            return context.Invoke();
+        return StreamedCalls.FindEnumeration(context) is { } enumeration ? WatchStepAsync(context, enumeration) : WatchAsync(context);
+    }
 
     private static void EndActivation(IIncomingGrainCallContext context, FailedWrite note)
     {
         if (note.IsOver || note.Grain != context.TargetId)
             return;
         note.ForbidSaves();
+        context.TargetContext.ActivationServices.GetRequiredService<WaitingCalls>().HandOver(context.TargetContext);
 
         // With an exception in the reason, Orleans would fail the waiting calls.
         context.TargetContext.Deactivate(new(DeactivationReasonCode.ApplicationError, "A state has a change that is not stored."));
@@ -74,7 +85,7 @@ internal sealed class FailedWriteFilter : IIncomingGrainCallFilter
     private async Task WatchAsync(IIncomingGrainCallContext context)
     {
         var call = new Call();
-        _current.Value = call;
+        _current.Value = call.Add;
         try
         {
             await context.Invoke().ConfigureAwait(true);
@@ -87,11 +98,41 @@ internal sealed class FailedWriteFilter : IIncomingGrainCallFilter
 
         // A transactional method returns its exception.
         if ((context.Response as TransactionResponse)?.GetException() is { } returned)
-        {
             OnError(context, call, returned);
-            return;
+        else
+            await OnReturnAsync(context, call).ConfigureAwait(true);
+    }
+
+    /// <summary>
+    /// All <see cref="StreamedCalls">steps of a method</see> count as one call, because the method also runs between them. The
+    /// last step returns the exception of the method.
+    /// </summary>
+    private async Task WatchStepAsync(IIncomingGrainCallContext context, Guid enumeration)
+    {
+        var activation = context.TargetContext;
+        _current.Value = note => _streamed.GetOrCreateValue(activation).GetOrAdd(enumeration, _ => new()).Add(note);
+        try
+        {
+            await context.Invoke().ConfigureAwait(true);
+        }
+        catch (Exception error)
+        {
+            OnError(context, Take(), error);
+            throw;
         }
 
+        // A caller that stops early disposes the enumeration. That cancels the method, and hides its exception.
+        var (status, value) = context.Result as (EnumerationResult, object?)? ?? (EnumerationResult.Canceled, null);
+        if (status.HasFlag(EnumerationResult.Completed))
+            await OnReturnAsync(context, Take()).ConfigureAwait(true);
+        else if (status is not (EnumerationResult.Element or EnumerationResult.Batch or EnumerationResult.Heartbeat))
+            OnError(context, Take(), value as Exception);
+
+        Call Take() => _streamed.TryGetValue(activation, out var calls) && calls.TryRemove(enumeration, out var call) ? call : new();
+    }
+
+    private static async ValueTask OnReturnAsync(IIncomingGrainCallContext context, Call call)
+    {
         foreach (var note in call.End())
         {
             if (!note.IsOver && await note.HasRefusedValueAsync().ConfigureAwait(true))
@@ -99,7 +140,7 @@ internal sealed class FailedWriteFilter : IIncomingGrainCallFilter
         }
     }
 
-    private void OnError(IIncomingGrainCallContext context, Call call, Exception error)
+    private void OnError(IIncomingGrainCallContext context, Call call, Exception? error)
     {
         foreach (var note in call.End())
             EndActivation(context, note);
