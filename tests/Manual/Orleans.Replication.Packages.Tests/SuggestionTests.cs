@@ -10,10 +10,11 @@ public sealed class SuggestionTests
     private static readonly DiagnosticAnalyzer[] Guesses =
         [new TransactionAnalyzer(), new UpdateAnalyzer(), new ConstructorAnalyzer()];
 
+    /// <summary>A step with an ignored result is no guess, because it throws.</summary>
     [Fact]
     public void A_guess_is_a_suggestion() => Assert.All(
         Guesses.Append(new InitializerAnalyzer()).SelectMany(analyzer => analyzer.SupportedDiagnostics),
-        rule => Assert.Equal(DiagnosticSeverity.Info, rule.DefaultSeverity));
+        rule => Assert.Equal(rule.Id == "ORLREP016" ? DiagnosticSeverity.Warning : DiagnosticSeverity.Info, rule.DefaultSeverity));
 
     [Theory]
     [InlineData(0, "t.Apply(to, w => w.Take(1)).Apply(to, w => w.Add(1));")]
