@@ -13,6 +13,7 @@
 // From format 7, concerts/ is a killed silo, with a batched state, the Raft directory, and binary states. See Concerts.
 // From format 8, lamps/ is a single silo with the state contracts of two builds, and their checked-in file. See Lamps.
 // From release 0.8.0, parcels/ has waiting triggers, a unique index, a marked member, and files that were set aside. See Parcels.
+// From release 0.9.0, members/ has a feed with deletions, records with the mark $exact, and kept members. See Members.
 using System.Diagnostics;
 using System.Formats.Tar;
 using System.Globalization;
@@ -116,6 +117,9 @@ try
 #endif
 #if !BEFORE_0_8
     await new ParcelsWriter(content, ports).WriteAsync();
+#endif
+#if !BEFORE_0_9
+    await MembersWriter.WriteAsync(content, ports);
 #endif
 
     Pack();
