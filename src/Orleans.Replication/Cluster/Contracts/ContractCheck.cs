@@ -189,6 +189,10 @@ internal sealed partial class ContractCheck(
             return;
         if (noting.HasLeader)
             await InTurnAsync(() => noting.TryNoteAsync(open, Refuses, cancellationToken), cancellationToken).ConfigureAwait(false);
+
+        // The other silos and the clients must know of a new member before a record has it.
+        if (noting.ReplacedAt is { } replaced && NotedRules.MaxDelay - time.GetElapsedTime(replaced) is { Ticks: > 0 } rest)
+            await Task.Delay(rest, time, cancellationToken).ConfigureAwait(false);
         open.ForEach(own => _admitted[own.Address] = own);
         AddToFolder();
     }

@@ -54,6 +54,9 @@ internal sealed partial class ContractNoting(
 
     public bool HasLeader => Group.HasLeader;
 
+    /// <summary>When this start has last replaced the contract of another build; null if it has not.</summary>
+    public long? ReplacedAt { get; private set; }
+
     private RenamedStates Renames => field ??= new(declared, routes, _records, _folder);
 
     private RaftGroup? Replica => host?.Find(ReplicationGroups.Default);
@@ -125,8 +128,11 @@ internal sealed partial class ContractNoting(
                 List<ContractTable.Change> notes = [.. Plan(judged, noted), .. policy.PlanNote(noted)];
                 if (planned.Count + notes.Count == 0 && (noted.Version > 0 || host is null))
                     break;
-                if (await TryWriteAsync(noted, [.. planned.Select(one => one.Change), .. notes], cancellationToken).ConfigureAwait(false))
-                    left = [.. left.ExceptBy(planned.Select(one => one.Address), own => own.Address)];
+                if (!await TryWriteAsync(noted, [.. planned.Select(one => one.Change), .. notes], cancellationToken).ConfigureAwait(false))
+                    continue;
+                left = [.. left.ExceptBy(planned.Select(one => one.Address), own => own.Address)];
+                if (planned.Exists(one => noted.States.ContainsKey(one.Address)))
+                    ReplacedAt = time.GetTimestamp();
             }
         }
         catch (ReplicationException error) when (!mayRefuse || error is not ReplicationConfigurationException)

@@ -12,6 +12,7 @@ using Orleans.Replication.Providers.States.Leased;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.StateMachine;
 using Orleans.Replication.Serialization.Classes;
+using Orleans.Replication.Serialization.Kept;
 using Orleans.Replication.Serialization.States;
 using Orleans.Runtime;
 
@@ -253,14 +254,20 @@ internal sealed class TransactionEncoder(string group, IServiceProvider services
         OverwriteGuard?.CheckReplacement(state.Grain, state.StateName, Intended);
         NoteReplacement(key, ReadVersions.Whole, value);
         AddStep(StateCommandKind.Write, state, record.WrittenMemory);
-        if (!states.Keeper.IsNeeded || _steps.Exists(step => step.Kind == StateCommandKind.Clear && step.Key.Span.SequenceEqual(key)))
+        if (!states.Keeper.MustLook(key, DataNames.States)
+            || _steps.Exists(step => step.Kind == StateCommandKind.Clear && step.Key.Span.SequenceEqual(key)))
             return;
         KeepInLastStep(async (client, stop) =>
         {
             var stored = await client.ReadStateAsync(key, ReadConsistency.Linearizable, null, stop).ConfigureAwait(false);
-            return await states.Keeper.AddToAsync(record.WrittenMemory, stored.Value, key, DataNames.States, stop).ConfigureAwait(false);
+            return await states.Keeper.AddToAsync(record.WrittenMemory, stored.Value, OriginOf(key), key, DataNames.States, stop)
+                .ConfigureAwait(false);
         });
     }
+
+    /// <summary>A write is an edit if a condition names the version of its state or item.</summary>
+    public StateOrigin OriginOf(byte[] key) =>
+        _conditions.Exists(condition => condition.Version > 0 && condition.Key.Span.SequenceEqual(key)) ? StateOrigin.Edit : StateOrigin.Unknown;
 
     /// <summary>Lets the last step get its final body just before the commit.</summary>
     public void KeepInLastStep(StepKeeper keep) => (_keepers ??= []).Add((_steps.Count - 1, keep));

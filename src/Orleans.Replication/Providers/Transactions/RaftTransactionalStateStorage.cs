@@ -8,6 +8,7 @@ using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.ProviderSupport;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Serialization.Binary;
+using Orleans.Replication.Serialization.Kept;
 using Orleans.Replication.Serialization.Values;
 using Orleans.Runtime;
 using Orleans.Serialization;
@@ -120,7 +121,8 @@ internal sealed class RaftTransactionalStateStorage<TState>(
         for (var i = 0; i < prepared.Length; i++)
         {
             var record = kept.Before(prepared[i].Sequence) is { } former
-                ? await Keeper!.AddToAsync(prepared[i].State, start: 0, statesToPrepare![i].State, former).ConfigureAwait(false)
+                ? await Keeper!.AddToAsync(prepared[i].State, start: 0, statesToPrepare![i].State, former, StateOrigin.DeepCopy)
+                    .ConfigureAwait(false)
                 : new(prepared[i].State, Kept: null);
             prepared[i] = prepared[i] with { State = record.Bytes };
             kept = kept.With(prepared[i].Sequence, record.Kept);

@@ -23,14 +23,19 @@ internal sealed class ContractHistory : MemberHistory
     public static MemberHistory Of(ContractSet? noted, StateAddress address) =>
         noted?.States.GetValueOrDefault(address) is { } state ? new Places(noted, state.Format).Of([state.Type]) : Unknown;
 
+    /// <summary>True if the binary contract of one state has a member to keep that these classes lack, or a class with another name.</summary>
+    public static bool HasMoreThan(ContractSet noted, List<TypeContract> own) => noted.Types.Any(type =>
+    {
+        var places = own.Where(one => one.IsKnownAs(type.Name)).SelectMany(one => one.Members).Select(member => member.Place).ToHashSet();
+        return !type.IsOfRetiredSubclass && type.Members.Exists(member => !IsDropped(member) && !places.Contains(member.Place));
+    });
+
     public override (MemberFate Fate, string? Name) Find(Type owner, MemberKey member)
     {
         var found = MembersOf(owner, member);
         if (found.Count == 0)
             return (CandidatesOf(owner).Exists(one => one.Computed.Contains(member.Name ?? "")) ? MemberFate.Drop : MemberFate.KeepIfPossible, null);
         return (found.TrueForAll(IsDropped) ? MemberFate.Drop : MemberFate.Keep, found[0].Name);
-
-        static bool IsDropped(MemberContract one) => one.IsFilled || one.WasDropped || one.Type.IsComputed || (one.IsRetired && !one.IsKept);
     }
 
     public override MemberHistory? Inside(Type owner, MemberKey member) => MembersOf(owner, member) switch
@@ -38,6 +43,9 @@ internal sealed class ContractHistory : MemberHistory
         [_, ..] found when found.TrueForAll(one => one.Type.IsComputed) => null,
         var found => _places.Of(found.ConvertAll(one => one.Type)),
     };
+
+    private static bool IsDropped(MemberContract one) =>
+        one.IsFilled || one.WasDropped || one.Type.IsComputed || (one.IsRetired && !one.IsKept);
 
     private List<MemberContract> MembersOf(Type owner, MemberKey key) =>
     [

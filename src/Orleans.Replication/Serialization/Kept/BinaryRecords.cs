@@ -74,10 +74,10 @@ internal sealed class BinaryRecords(RecordedTypes types, SerializerSessionPool s
 
     public override StoredClass? ClassOf(Type type) => _classes.GetOrAdd(type, static (type, self) => self.Describe(type), this);
 
-    public override List<ItemNodes>? ItemsOf(RecordNode node, IEnumerable collection)
+    public override List<ItemNodes>? ItemsOf(RecordNode node, Type collection)
     {
         // For a collection expression, Orleans names the codec of the declared interface.
-        var shape = types.ShapeOf(collection.GetType());
+        var shape = types.ShapeOf(collection);
         if (shape.Kind == WireKind.Unknown && node.NamedType is { } named)
             shape = types.ShapeOf(named);
         for (var depth = 0; shape.Members.GetValueOrDefault((0, 0u)) is { Name: not null } inner && depth < MaxSurrogates; depth++)
@@ -94,7 +94,7 @@ internal sealed class BinaryRecords(RecordedTypes types, SerializerSessionPool s
         var items = node.Fields.Where(field => field.Key.Id == id).Select(field => field.Node).ToList();
         if (shape.HasPairs)
             return [.. items.Chunk(2).Select(pair => new ItemNodes(pair[0], pair[^1]))];
-        return collection is IDictionary && items.TrueForAll(pair => pair.Fields is [_, _])
+        return collection.IsAssignableTo(typeof(IDictionary)) && items.TrueForAll(pair => pair.Fields is [_, _])
             ? items.ConvertAll(pair => new ItemNodes(pair.Fields![0].Node, pair.Fields[1].Node))
             : items.ConvertAll(item => new ItemNodes(null, item));
     }

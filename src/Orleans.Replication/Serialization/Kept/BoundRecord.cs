@@ -3,28 +3,79 @@ using System.Runtime.CompilerServices;
 
 namespace Orleans.Replication.Serialization.Kept;
 
+/// <summary>What a <see cref="BoundRecord"/> knows of one node beyond the bytes of the record.</summary>
+/// <param name="Number">The position of the node in the record.</param>
+/// <param name="Value">The object or the text. For a struct, it is the type.</param>
+internal readonly record struct Binding(int Number, object? Value, bool IsStruct, bool IsDecoded, bool IsInitial);
+
 /// <summary>
-/// A record whose nodes know their objects. Create it right after the value was read or written, while both are equal. It
-/// runs the getters of stored members.
+/// A record whose nodes know their objects. It takes several times the memory of these objects, so between two saves only its
+/// bytes and its <see cref="Bindings"/> are held.
 /// </summary>
 internal sealed class BoundRecord
 {
     private readonly RecordFormat _format;
 
-    /// <exception cref="InvalidDataException">See <see cref="RecordFormat.Parse"/>.</exception>
-    public BoundRecord(RecordFormat format, ReadOnlyMemory<byte> record, object? value)
+    /// <summary>Each node once, in an order that depends only on the bytes.</summary>
+    private readonly List<RecordNode> _nodes = [];
+
+    private BoundRecord(RecordFormat format, ReadOnlyMemory<byte> record)
     {
         _format = format;
         Parsed = format.Parse(record);
-        Bind(Root, value);
+        _nodes.Add(Root);
+        HashSet<RecordNode> shared = [Root];
+        for (var at = 0; at < _nodes.Count; at++)
+        {
+            foreach (var field in _nodes[at].Fields ?? [])
+            {
+                if (field.Node.Uses == 1 || shared.Add(field.Node))
+                    _nodes.Add(field.Node);
+            }
+        }
     }
 
     public ParsedRecord Parsed { get; }
 
     public RecordNode Root => Parsed.Root;
 
-    /// <summary>The bound nodes that have fields, without structs.</summary>
-    public Dictionary<object, RecordNode> ByObject { get; } = new(ReferenceEqualityComparer.Instance);
+    /// <summary>The node of each object and each text.</summary>
+    public Dictionary<object, RecordNode> ByValue { get; } = new(ReferenceEqualityComparer.Instance);
+
+    public Binding[] Bindings =>
+    [
+        .. from one in _nodes.Index()
+           let node = one.Item
+           where node.Type is not null || node.IsInitial
+           select new Binding(one.Index, node.Value ?? node.Type, node.Type?.IsValueType == true, node.IsDecoded, node.IsInitial),
+    ];
+
+    /// <summary>Call it right after the value was read or written, while both are equal. It runs the getters of stored members.</summary>
+    /// <exception cref="InvalidDataException">See <see cref="RecordFormat.Parse"/>.</exception>
+    public static BoundRecord Bind(RecordFormat format, ReadOnlyMemory<byte> record, object? value)
+    {
+        var bound = new BoundRecord(format, record);
+        bound.Bind(bound.Root, value);
+        bound._nodes.ForEach(bound.Describe);
+        return bound;
+    }
+
+    /// <summary>Builds a record again. It does not look into the objects, which may have changed since.</summary>
+    public static BoundRecord Restore(RecordFormat format, ReadOnlyMemory<byte> record, Binding[] bindings)
+    {
+        var bound = new BoundRecord(format, record);
+        foreach (var binding in bindings)
+        {
+            var node = bound._nodes[binding.Number];
+            node.Type = binding.IsStruct ? (Type)binding.Value! : binding.Value?.GetType();
+            node.Value = binding.IsStruct ? null : binding.Value;
+            node.IsDecoded = binding.IsDecoded;
+            node.IsInitial = binding.IsInitial;
+        }
+
+        bound._nodes.ForEach(bound.Describe);
+        return bound;
+    }
 
     /// <returns>Null if the collection throws, as a default <c>ImmutableArray</c> does.</returns>
     private static List<Item>? Enumerate(IEnumerable collection, bool hasKeys)
@@ -52,61 +103,72 @@ internal sealed class BoundRecord
 
     private void Bind(RecordNode node, object? value)
     {
-        if (value is null || node.Value is not null)
-            return;
-        node.Value = value;
-        if (node.Fields is null)
+        if (value is null || node.Type is not null || (node.Fields is null && value is not string))
             return;
         RuntimeHelpers.EnsureSufficientExecutionStack();
-        if (value is not ValueType)
-            ByObject.TryAdd(value, node);
-        node.Class = _format.ClassOf(value.GetType());
-        if (node.Class is not null)
-            BindMembers(node, node.Class, value);
-        else if (value is IEnumerable collection && _format.ItemsOf(node, collection) is { } items)
-            BindItems(node, collection, items);
+        node.Type = value.GetType();
+        node.Value = value is ValueType ? null : value;
+        if (node.Fields is null)
+            return;
+        if (_format.ClassOf(node.Type) is { } owner)
+            BindMembers(node, owner, value);
+        else if (ItemsOf(node) is { } stored && Enumerate((IEnumerable)value, hasKeys: stored[0].Key is not null) is { } items)
+            BindItems(stored, items);
     }
 
     private void BindMembers(RecordNode node, StoredClass owner, object value)
     {
-        node.Members = [];
         foreach (var field in node.Fields!)
         {
-            if (owner.Find(field.Key) is not { } member)
-            {
-                if (owner.Keeps(field.Key))
-                    (node.Unknown ??= []).Add(new(field, field.Key.Name ?? $"[Id({field.Key.Id})]", IsNeeded: true));
+            if (owner.Find(field.Key) is not { } member || (member.MayCompute && field.Node.Fields is null))
                 continue;
-            }
 
             // A getter holds its object if it returns the same one again.
-            if (member.MayCompute && field.Node.Fields is null)
-                continue;
             var inner = member.ValueIn(value);
             if (member.MayCompute && !ReferenceEquals(inner, member.ValueIn(value)) && !ShowsOwnItems(inner, member, value))
                 continue;
-            node.Members[member.Name] = field;
+            field.Node.IsInitial |= !field.Node.IsBlank && inner is string or ValueType && inner.Equals(owner.InitialValueOf(member));
             Bind(field.Node, inner);
         }
     }
 
-    private void BindItems(RecordNode node, IEnumerable collection, List<ItemNodes> stored)
+    private void BindItems(List<ItemNodes> stored, List<Item> items)
     {
-        if (!stored.Exists(item => item.Value.Fields is not null || item.Key?.Fields is not null)
-            || Enumerate(collection, hasKeys: stored[0].Key is not null) is not { } items)
-            return;
-        node.Items = [];
-        node.Entries = stored[0].Key is null ? null : [];
         foreach (var (nodes, item) in Align(stored, items))
         {
             if (nodes.Key is not null)
-            {
                 Bind(nodes.Key, item.Key);
-                node.Entries![item.Key!] = nodes.Value;
-            }
-
-            node.Items.Add(nodes.Key ?? nodes.Value);
             Bind(nodes.Value, item.Value);
+        }
+    }
+
+    /// <returns>Null unless the node is a collection that has an object.</returns>
+    private List<ItemNodes>? ItemsOf(RecordNode node) =>
+        node.Type!.IsAssignableTo(typeof(IEnumerable)) && _format.ItemsOf(node, node.Type) is { } items
+        && items.Exists(item => item.Value.Fields is not null || item.Key?.Fields is not null) ? items : null;
+
+    /// <summary>Adds what follows from the type of a node.</summary>
+    private void Describe(RecordNode node)
+    {
+        if (node.Value is not null)
+            ByValue.TryAdd(node.Value, node);
+        if (!node.IsObject)
+            return;
+        node.Class = _format.ClassOf(node.Type!);
+        if (node.Class is null)
+        {
+            node.Items = ItemsOf(node);
+            return;
+        }
+
+        node.Members = [];
+        foreach (var field in node.Fields!)
+        {
+            var member = node.Class.Find(field.Key);
+            if (member is null && node.Class.Keeps(field.Key))
+                (node.Unknown ??= []).Add(new(field, Name: null, IsNeeded: true));
+            else if (member is not null && (!member.MayCompute || field.Node.IsObject))
+                node.Members[member.Name] = new(member, field.Key, field.Node);
         }
     }
 

@@ -50,9 +50,9 @@ internal sealed class JsonRecords(JsonSerializerSettings settings) : RecordForma
 
     public override StoredClass? ClassOf(Type type) => LayoutOf(type).Class;
 
-    public override List<ItemNodes>? ItemsOf(RecordNode node, IEnumerable collection)
+    public override List<ItemNodes>? ItemsOf(RecordNode node, Type collection)
     {
-        if (LayoutOf(collection.GetType()) is not { Item: not null } layout)
+        if (LayoutOf(collection) is not { Item: not null } layout)
             return null;
         if (layout.HasKeys)
         {

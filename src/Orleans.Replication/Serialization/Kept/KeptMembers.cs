@@ -1,3 +1,5 @@
+using System.Collections;
+using System.Globalization;
 using System.Runtime.CompilerServices;
 using Orleans.Transactions;
 
@@ -10,83 +12,66 @@ namespace Orleans.Replication.Serialization.Kept;
 /// </summary>
 internal sealed class KeptMembers
 {
-    private readonly BoundRecord _record;
+    private readonly ReadOnlyMemory<byte> _record;
+    private readonly Binding[] _bindings;
     private readonly Lineage _lineage;
 
-    private KeptMembers(BoundRecord record, Lineage lineage)
+    private KeptMembers(ReadOnlyMemory<byte> record, BoundRecord bound, Lineage lineage)
     {
         _record = record;
+        _bindings = bound.Bindings;
         _lineage = lineage;
     }
 
     /// <summary>Call it before the application can change the value.</summary>
+    /// <param name="record">Its memory must never change.</param>
     /// <param name="value">What the serializer has read from the record.</param>
     /// <returns>Null if a save has nothing to keep.</returns>
-    public static KeptMembers? Find(RecordFormat format, ReadOnlyMemory<byte> record, object? value, KeptRules rules)
+    public static KeptMembers? Find(RecordFormat format, ReadOnlyMemory<byte> record, object? value, KeptRules rules) =>
+        Find(format, record, value, rules, out _);
+
+    /// <summary>Like the other <c>Find</c>. It asks the cluster only about a member that the known contracts lack.</summary>
+    /// <exception cref="ReplicationUnavailableException">The contracts are needed, and cannot be read now.</exception>
+    public static async ValueTask<KeptMembers?> FindAsync(
+        RecordFormat format, ReadOnlyMemory<byte> record, object? value, IKeptRules rules, KeptState state, CancellationToken cancellationToken)
     {
-        BoundRecord bound;
-        try
-        {
-            bound = new(format, record, value);
-        }
-        catch (InvalidDataException)
-        {
-            return null;
-        }
-
-        if (!DropUnwanted(bound.Root, rules.History, []))
-            return null;
-        var lineage = new Lineage(format, rules, bound.Parsed.Shapes);
-        foreach (var part in bound.Root.FindObjects().SelectMany(node => node.Children).Where(part => !part.IsBlank))
-        {
-            // A literal of the application is the same object wherever it is used.
-            var isDecoded = part.Value is string text
-                ? !ReferenceEquals(string.IsInterned(text), text)
-                : part is { Fields: not null, Value: not (null or ValueType) };
-            if (isDecoded)
-                lineage.Decoded.TryAdd(part.Value!, null);
-        }
-
-        return new(bound, lineage);
+        var known = rules.Find(state);
+        var kept = Find(format, record, value, known, out var areAllNoted);
+        if (areAllNoted)
+            return kept;
+        var latest = await rules.FindAsync(state, cancellationToken).ConfigureAwait(false);
+        return latest.History == known.History ? kept : Find(format, record, value, latest);
     }
 
     /// <summary>Adds the members to a new record. Call it before the application can change the value.</summary>
     /// <param name="written">What the serializer has written for the value.</param>
     /// <returns>The same memory if no member is left.</returns>
     /// <exception cref="ArgumentException">A value would get lost.</exception>
-    public ReadOnlyMemory<byte> AddTo(ReadOnlyMemory<byte> written, object? value)
+    public ReadOnlyMemory<byte> AddTo(ReadOnlyMemory<byte> written, object? value, StateOrigin origin)
     {
         BoundRecord next;
         try
         {
-            next = new(_lineage.Format, written, value);
+            next = BoundRecord.Bind(_lineage.Format, written, value);
         }
         catch (InvalidDataException error)
         {
             return GiveUp(written, error.Message);
         }
 
+        var stored = BoundRecord.Restore(_lineage.Format, _record, _bindings);
+        DropUnwanted(stored.Root, _lineage.Rules.History, []);
         var hasAdded = false;
         Dictionary<RecordNode, RecordNode> equals = [];
-        foreach (var (former, state) in PairStates(next.Root))
+        foreach (var matcher in MatchStates(stored, next.Root, origin))
         {
-            var succession = new Succession(former, state, FindFormer, part => _lineage.Decoded.TryGetValue(part, out _));
-            if (!_lineage.Rules.AcceptsLoss && succession.FindDoubt() is { } member)
-            {
-                throw _lineage.Rules.Refuse(
-                    $"The item with '{member}' was replaced, and nothing shows whether a new item is a changed copy of it. On a replicated "
-                    + "state or dictionary, use an operation or UpdateAsync, which can follow each object.");
-            }
-
-            foreach (var (node, predecessor) in succession.Predecessors)
+            NoteRemoved(new(matcher));
+            foreach (var (node, predecessor) in matcher.Predecessors)
             {
                 hasAdded |= Inherit(node, predecessor);
                 if (predecessor.Uses > 1 && predecessor.Digest == node.Digest)
                     equals.TryAdd(predecessor, node);
             }
-
-            foreach (var node in succession.Removed.Where(node => node.Value is not ValueType && succession.FindValue(node) is not null))
-                _lineage.Removed.AddOrUpdate(node.Value!, node);
         }
 
         return hasAdded ? _lineage.Format.Write(next.Parsed, _lineage.Shapes, Resolve) : written;
@@ -95,7 +80,7 @@ internal sealed class KeptMembers
         RecordNode Resolve(RecordNode node)
         {
             if (node.Source == next.Root.Source || node.Value is null || node.Fields is null
-                || (next.ByObject.GetValueOrDefault(node.Value) ?? equals.GetValueOrDefault(node)) is not { } successor)
+                || (next.ByValue.GetValueOrDefault(node.Value) ?? equals.GetValueOrDefault(node)) is not { } successor)
                 return node;
             successor.Uses++;
             return successor;
@@ -113,13 +98,40 @@ internal sealed class KeptMembers
     {
         try
         {
-            var bound = new BoundRecord(_lineage.Format, record, value);
-            return DropUnwanted(bound.Root, _lineage.Rules.History, []) || _lineage.Removed.Any() ? new(bound, _lineage) : null;
+            var bound = BoundRecord.Bind(_lineage.Format, record, value);
+            foreach (var decoded in _bindings.Where(binding => binding.IsDecoded))
+                bound.ByValue.GetValueOrDefault(decoded.Value!)?.IsDecoded = true;
+            var isNeeded = DropUnwanted(bound.Root, _lineage.Rules.History, []) || _lineage.Removed?.Any() == true;
+            return isNeeded ? new(record, bound, _lineage) : null;
         }
         catch (InvalidDataException) when (_lineage.Rules.AcceptsLoss)
         {
             return null;
         }
+    }
+
+    /// <param name="areAllNoted">False if the record has a member that neither this build nor the rules know.</param>
+    private static KeptMembers? Find(RecordFormat format, ReadOnlyMemory<byte> record, object? value, KeptRules rules, out bool areAllNoted)
+    {
+        areAllNoted = true;
+        BoundRecord bound;
+        try
+        {
+            bound = BoundRecord.Bind(format, record, value);
+        }
+        catch (InvalidDataException)
+        {
+            return null;
+        }
+
+        if (!DropUnwanted(bound.Root, rules.History, []))
+            return null;
+        areAllNoted = !bound.Root.FindObjects().Exists(node => node.Unknown?.Exists(member => member.Name is null) == true);
+
+        // A literal is the same object wherever it is used, and a converter may return a shared object too.
+        foreach (var (part, node) in bound.ByValue)
+            node.IsDecoded = part is string text ? !ReferenceEquals(string.IsInterned(text), text) : node.Class is not null || part is IEnumerable;
+        return new(record, bound, new(format, rules, bound.Parsed.Shapes));
     }
 
     /// <returns>True if an unknown member is left in the node or below it.</returns>
@@ -133,7 +145,7 @@ internal sealed class KeptMembers
             .. from member in node.Unknown
                let found = history.Find(node.Class!.Type, member.Field.Key)
                where found.Fate != MemberFate.Drop
-               select member with { Name = found.Name ?? member.Name, IsNeeded = found.Fate == MemberFate.Keep },
+               select member with { Name = found.Name, IsNeeded = found.Fate == MemberFate.Keep },
         ];
         var isLeft = node.Unknown is [_, ..];
         if (node.Class is not { IsOfApplication: true } owner)
@@ -153,48 +165,62 @@ internal sealed class KeptMembers
     }
 
     /// <summary>Returns the committed state and the prepared ones of a <see cref="TransactionalStateRecord{TState}"/>.</summary>
-    private static IEnumerable<(long Sequence, RecordNode State)> VersionsIn(RecordNode record)
+    private IEnumerable<(long Sequence, RecordNode State)> VersionsIn(RecordNode record)
     {
         var committed = (Owner: record, Sequence: "CommittedSequenceId", State: "CommittedState");
         var pending = record.Members?.GetValueOrDefault("PendingStates")?.Node.Items ?? [];
-        foreach (var (owner, sequence, state) in pending.Select(item => (item, "SequenceId", "State")).Prepend(committed))
+        foreach (var (owner, sequence, state) in pending.Select(item => (item.Value, "SequenceId", "State")).Prepend(committed))
         {
-            if (owner.Members?.GetValueOrDefault(state) is { Node.Value: not null } found)
-                yield return (owner.Members.GetValueOrDefault(sequence)?.Node.Value as long? ?? 0, found.Node);
+            if (owner.Members?.GetValueOrDefault(state) is not { Node.Value: not null } found)
+                continue;
+            var number = owner.Members.GetValueOrDefault(sequence) is { } stored ? _lineage.Format.TextOf(stored.Node, typeof(long)) : null;
+            yield return (long.Parse(number ?? "0", CultureInfo.InvariantCulture), found.Node);
         }
     }
 
     /// <summary>A record has one state, unless it is transactional. Then each version is a changed copy of the one before it.</summary>
-    private IEnumerable<(RecordNode Former, RecordNode State)> PairStates(RecordNode root)
+    private IEnumerable<ObjectMatcher> MatchStates(BoundRecord stored, RecordNode root, StateOrigin origin)
     {
         if (root.Class?.Type is not { IsGenericType: true } type || type.GetGenericTypeDefinition() != typeof(TransactionalStateRecord<>))
         {
-            yield return (_record.Root, root);
+            yield return new(stored.Root, root, origin, FindFormer);
             yield break;
         }
 
-        var former = VersionsIn(_record.Root).ToList();
+        var former = VersionsIn(stored.Root).ToList();
         RecordNode? before = null;
         foreach (var (sequence, state) in VersionsIn(root))
         {
-            before = _record.ByObject.GetValueOrDefault(state.Value!) ?? before
+            before = stored.ByValue.GetValueOrDefault(state.Value!) ?? before
                 ?? former.LastOrDefault(version => version.Sequence < sequence).State ?? former.FirstOrDefault().State;
             if (before is not null)
-                yield return (before, state);
+                yield return new(before, state, StateOrigin.DeepCopy, FindFormer);
         }
+
+        RecordNode? FindFormer(object value) =>
+            stored.ByValue.GetValueOrDefault(value) ?? (_lineage.Removed?.TryGetValue(value, out var node) == true ? node : null);
     }
 
-    private RecordNode? FindFormer(object value) =>
-        _record.ByObject.GetValueOrDefault(value) ?? (_lineage.Removed.TryGetValue(value, out var node) ? node : null);
+    /// <exception cref="ArgumentException">A value would get lost.</exception>
+    private void NoteRemoved(RemovedObjects removed)
+    {
+        if (!_lineage.Rules.AcceptsLoss && removed.FindDoubt() is { } member)
+        {
+            throw _lineage.Rules.Refuse(
+                $"The object with '{member}' was replaced, and nothing shows whether a new object is a changed copy of it. "
+                + "To keep the value, change the object that was read; in a replicated dictionary, do that in an operation. "
+                + "To end the value, remove the object or clear the state in one write, and add the new object in the next.");
+        }
 
-    /// <summary>What all versions since the read share. The entries of its tables end with their objects.</summary>
+        foreach (var node in removed.All.Where(node => node.Value is not null && removed.HasValue(node)))
+            (_lineage.Removed ??= []).AddOrUpdate(node.Value!, node);
+    }
+
+    /// <summary>What all versions since the read share.</summary>
     /// <param name="Shapes">Those of the record that was read.</param>
     private sealed record Lineage(RecordFormat Format, KeptRules Rules, Dictionary<string, string> Shapes)
     {
-        /// <summary>The texts and objects that the read has created.</summary>
-        public ConditionalWeakTable<object, object?> Decoded { get; } = [];
-
-        /// <summary>The objects with kept values that a save has removed. The grain may add one of them again.</summary>
-        public ConditionalWeakTable<object, RecordNode> Removed { get; } = [];
+        /// <summary>The objects with kept values that a save has removed, for as long as the grain can add one of them again.</summary>
+        public ConditionalWeakTable<object, RecordNode>? Removed { get; set; }
     }
 }

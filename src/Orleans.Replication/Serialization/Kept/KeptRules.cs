@@ -46,13 +46,16 @@ internal sealed record KeptRules(KeptState State, MemberHistory History, bool Ac
         + $"'{State.Permit}' in {nameof(RaftReplicationOptions.CatalogChanges)}.");
 }
 
-/// <summary>Finds the rules in the contracts that the cluster has noted. It is only asked for a record with unknown members.</summary>
+/// <summary>Finds the rules in the contracts that the cluster has noted.</summary>
 internal interface IKeptRules
 {
-    /// <summary>Uses the replica of this silo, and never waits. For the leader's thread.</summary>
+    /// <summary>Uses the replica of this silo, or else an earlier answer. It never waits, so the leader's thread can call it.</summary>
     KeptRules Find(KeptState state);
 
-    /// <summary>Knows each build that was noted before the call.</summary>
+    /// <summary>Knows each build that has stored anything before the call.</summary>
     /// <exception cref="ReplicationUnavailableException">The group <c>default</c> has not answered.</exception>
     ValueTask<KeptRules> FindAsync(KeptState state, CancellationToken cancellationToken);
+
+    /// <summary>False if no build has declared a member of a replicated state or of its items that a type lacks. Never waits.</summary>
+    bool MayHaveOtherMembers(KeptState state, Type stored);
 }

@@ -1,4 +1,4 @@
-using System.Collections;
+using System.Collections.Concurrent;
 using System.Globalization;
 using Orleans.Replication.Serialization.Classes;
 
@@ -11,6 +11,16 @@ internal sealed record ClassMember(string Name, Type Type, Func<object, object?>
 {
     /// <summary>True for a getter without a setter that has code. It may compute its value.</summary>
     public bool MayCompute { get; init; }
+
+    public bool IsText => Type == typeof(string) || IsGuid;
+
+    public bool IsGuid => Type == typeof(Guid) || Type == typeof(Guid?);
+
+    /// <summary>True for the member that identifies its object.</summary>
+    public bool IsOwnId => Name.AsSpan().TrimStart('_').Equals("Id", StringComparison.OrdinalIgnoreCase);
+
+    /// <summary>True also for a member such as <c>ProductId</c>.</summary>
+    public bool IsId => IsOwnId || Name.EndsWith("Id", StringComparison.Ordinal);
 
     /// <returns>Null also if the getter throws.</returns>
     public object? ValueIn(object owner)
@@ -31,12 +41,15 @@ internal sealed record ClassMember(string Name, Type Type, Func<object, object?>
 /// <param name="mayKeep">False for a field that may be stored although no member describes it.</param>
 internal sealed class StoredClass(Type type, Func<MemberKey, ClassMember?> find, Func<MemberKey, bool> mayKeep)
 {
+    private readonly ConcurrentDictionary<string, object?> _initialValues = [];
+
     public Type Type => type;
 
     /// <summary>The classes of .NET and of Orleans only lead to the objects within them.</summary>
     public bool IsOfApplication { get; } = StoredMembers.IsOfApplication(type);
 
-    public bool IsChangedByCopy { get; } = ChangesByCopy(type);
+    /// <summary>True also for a record with setters, because <c>with</c> copies it.</summary>
+    public bool IsChangedByCopy { get; } = ChangesByCopy(type) || type.GetMethod("<Clone>$", StoredMembers.Own) is not null;
 
     /// <summary>True for a struct, and for a class without a field that can be set. To change an item, code replaces it.</summary>
     public static bool ChangesByCopy(Type type) => type.IsValueType || type == typeof(object)
@@ -46,6 +59,26 @@ internal sealed class StoredClass(Type type, Func<MemberKey, ClassMember?> find,
 
     /// <summary>Call it for a field without a member.</summary>
     public bool Keeps(MemberKey key) => IsOfApplication && mayKeep(key);
+
+    /// <summary>Returns the value of a member in a new object. It runs a constructor without parameters, as each read does.</summary>
+    public object? InitialValueOf(ClassMember member) =>
+        _initialValues.GetOrAdd(member.Name, static (_, at) => at.Owner.FindInitialValue(at.member), (Owner: this, member));
+
+    private object? FindInitialValue(ClassMember member)
+    {
+        try
+        {
+            if (type.GetConstructor(Type.EmptyTypes) is { } constructor)
+                return member.ValueIn(constructor.Invoke(null));
+            var parameter = type.GetConstructors().SelectMany(one => one.GetParameters())
+                .FirstOrDefault(one => one.HasDefaultValue && member.Name.Equals(one.Name, StringComparison.OrdinalIgnoreCase));
+            return parameter?.DefaultValue ?? (member.Type.IsValueType ? Activator.CreateInstance(member.Type) : null);
+        }
+        catch (Exception error) when (error is not OutOfMemoryException)
+        {
+            return null;
+        }
+    }
 }
 
 /// <summary>An item of a stored collection.</summary>
@@ -78,7 +111,7 @@ internal abstract class RecordFormat
     public abstract StoredClass? ClassOf(Type type);
 
     /// <returns>Null if the items cannot be found.</returns>
-    public abstract List<ItemNodes>? ItemsOf(RecordNode node, IEnumerable collection);
+    public abstract List<ItemNodes>? ItemsOf(RecordNode node, Type collection);
 
     /// <summary>Returns what <see cref="TextOf(object)"/> gives for a stored scalar of a type; null if that is unknown.</summary>
     public abstract string? TextOf(RecordNode scalar, Type type);

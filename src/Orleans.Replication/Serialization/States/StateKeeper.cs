@@ -13,45 +13,50 @@ namespace Orleans.Replication.Serialization.States;
 /// <param name="rules">Null outside a cluster. Nothing is kept then.</param>
 internal sealed class StateKeeper<TState>(StateSerializer<TState> states, BinaryRecords format, IKeptRules? rules)
 {
-    private volatile bool _isNeeded;
+    private static readonly bool HasMembers = Type.GetTypeCode(typeof(TState)) == TypeCode.Object && typeof(TState) != typeof(byte[]);
 
-    /// <summary>True once this process has read a record of the type with unknown members. Until then, a write needs no step.</summary>
-    public bool IsNeeded => _isNeeded;
+    private volatile bool _hasNoticed;
+
+    /// <summary>True once this process has read a record of the type with unknown members. Until then, a read needs no step.</summary>
+    public bool HasNoticed => _hasNoticed;
 
     /// <summary>Call it for each record that another build has written, without its format byte.</summary>
     public void Notice(in ReadOnlySequence<byte> body)
     {
-        if (!_isNeeded && rules is not null && format.MayHaveUnknown(typeof(TState), body.Whole().Span))
-            _isNeeded = true;
+        if (!_hasNoticed && MayHaveUnknownIn(body.Whole().Span))
+            _hasNoticed = true;
     }
 
+    /// <summary>True if a write must look at the stored record. For a state that no grain class declares, only a read shows that.</summary>
+    /// <param name="key">Starts with the <see cref="StateKey"/>.</param>
+    public bool MustLook(ReadOnlySpan<byte> key, string provider) =>
+        _hasNoticed || (HasMembers && rules?.MayHaveOtherMembers(StateOf(key, provider), typeof(TState)) == true);
+
     public bool MayHaveUnknown(in ReadOnlySequence<byte> record) =>
-        _isNeeded && record.Length > 1 && record.FirstSpan[0] == FieldWriter.Format
-        && format.MayHaveUnknown(typeof(TState), record.Whole().Span[1..]);
+        record.Length > 1 && record.FirstSpan[0] == FieldWriter.Format && MayHaveUnknownIn(record.Whole().Span[1..]);
 
     /// <summary>For the leader's thread. The record may be overwritten afterwards.</summary>
     /// <param name="value">What was read from the record.</param>
     /// <param name="key">Starts with the <see cref="StateKey"/>.</param>
     public KeptMembers? Find(in ReadOnlySequence<byte> record, TState value, ReadOnlySpan<byte> key, string provider) =>
-        MayHaveUnknown(record) ? KeptMembers.Find(format, record.Slice(1).ToArray(), value, rules!.Find(StateOf(key, provider))) : null;
+        _hasNoticed && MayHaveUnknown(record)
+            ? KeptMembers.Find(format, record.Slice(1).ToArray(), value, rules!.Find(StateOf(key, provider)))
+            : null;
 
     /// <inheritdoc cref="Find"/>
-    public async ValueTask<KeptMembers?> FindAsync(
-        ReadOnlyMemory<byte> record, TState value, byte[] key, string provider, CancellationToken cancellationToken)
-    {
-        if (!MayHaveUnknown(new(record)))
-            return null;
-        var found = await rules!.FindAsync(StateOf(key, provider), cancellationToken).ConfigureAwait(false);
-        return KeptMembers.Find(format, record[1..], value, found);
-    }
+    public ValueTask<KeptMembers?> FindAsync(
+        ReadOnlyMemory<byte> record, TState value, byte[] key, string provider, CancellationToken cancellationToken) =>
+        _hasNoticed && MayHaveUnknown(new(record))
+            ? KeptMembers.FindAsync(format, record[1..], value, rules!, StateOf(key, provider), cancellationToken)
+            : default;
 
     /// <summary>Returns the record to store.</summary>
     /// <exception cref="ArgumentException">A value would get lost.</exception>
-    public ReadOnlyMemory<byte> AddTo(ReadOnlyMemory<byte> written, TState value, KeptMembers? kept)
+    public ReadOnlyMemory<byte> AddTo(ReadOnlyMemory<byte> written, TState value, KeptMembers? kept, StateOrigin origin = StateOrigin.Unknown)
     {
         if (kept is null)
             return written;
-        byte[] record = [FieldWriter.Format, .. kept.AddTo(written[1..], value).Span];
+        byte[] record = [FieldWriter.Format, .. kept.AddTo(written[1..], value, origin).Span];
         return TryRead(record, key: default, out _) ? record : kept.GiveUp(written);
     }
 
@@ -59,11 +64,12 @@ internal sealed class StateKeeper<TState>(StateSerializer<TState> states, Binary
     /// <param name="stored">Empty if there is no record. An unreadable one is replaced as a whole.</param>
     /// <exception cref="ArgumentException">A value would get lost.</exception>
     public async ValueTask<ReadOnlyMemory<byte>> AddToAsync(
-        ReadOnlyMemory<byte> written, ReadOnlyMemory<byte> stored, byte[] key, string provider, CancellationToken cancellationToken)
+        ReadOnlyMemory<byte> written, ReadOnlyMemory<byte> stored, StateOrigin origin, byte[] key, string provider,
+        CancellationToken cancellationToken)
     {
         if (!MayHaveUnknown(new(stored)) || !TryRead(stored, key, out var before) || !TryRead(written, key, out var after))
             return written;
-        return AddTo(written, after, await FindAsync(stored, before, key, provider, cancellationToken).ConfigureAwait(false));
+        return AddTo(written, after, await FindAsync(stored, before, key, provider, cancellationToken).ConfigureAwait(false), origin);
     }
 
     public bool TryRead(ReadOnlyMemory<byte> record, ReadOnlySpan<byte> key, out TState value)
@@ -79,6 +85,8 @@ internal sealed class StateKeeper<TState>(StateSerializer<TState> states, Binary
             return false;
         }
     }
+
+    private bool MayHaveUnknownIn(ReadOnlySpan<byte> body) => rules is not null && format.MayHaveUnknown(typeof(TState), body);
 
     private static KeptState StateOf(ReadOnlySpan<byte> key, string provider)
     {

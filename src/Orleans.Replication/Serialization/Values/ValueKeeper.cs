@@ -34,17 +34,16 @@ internal sealed class ValueKeeper(ProviderValues values, RecordFormat format, IK
     {
         if (value is null || !format.MayHaveUnknown(typeof(T), stored.Span))
             return null;
-        var copy = stored.ToArray();
-        var found = await rules.FindAsync(new(state.Grain, state.Name, provider), cancellationToken).ConfigureAwait(false);
-        return KeptMembers.Find(format, copy, value, found);
+        return await KeptMembers.FindAsync(format, stored.ToArray(), value, rules, new(state.Grain, state.Name, provider), cancellationToken)
+            .ConfigureAwait(false);
     }
 
     /// <summary>Adds the kept members to a new record. It uses the value only before its first wait.</summary>
     /// <param name="start">Where the value starts in <paramref name="written"/>.</param>
     /// <exception cref="ArgumentException">A value would get lost.</exception>
-    public async ValueTask<KeptRecord> AddToAsync<T>(ReadOnlyMemory<byte> written, int start, T value, KeptMembers kept)
+    public async ValueTask<KeptRecord> AddToAsync<T>(ReadOnlyMemory<byte> written, int start, T value, KeptMembers kept, StateOrigin origin)
     {
-        byte[] record = [.. written.Span[..start], .. kept.AddTo(written[start..], value).Span];
+        byte[] record = [.. written.Span[..start], .. kept.AddTo(written[start..], value, origin).Span];
         var next = kept.After(record.AsMemory(start), value);
         try
         {

@@ -26,6 +26,9 @@ public sealed class KeptMemberTests(RunningBuilds builds) : IClassFixture<Runnin
         ["copied"] = (order => order.Lines = [.. order.Lines.Select(line => Copy(line, line.Count)).Reverse()], "c30 b20 a10"),
         ["copied and changed"] = (order => order.Lines = [.. order.Lines.Select(line => Copy(line, 7))], "a10 b20 c30"),
         ["all other"] = (order => order.Lines = [new() { Sku = "d", Count = 8 }], "d0"),
+        ["copied, with the counts exchanged"] = (order => order.Lines = [.. order.Lines.Select(line => Copy(line, 4 - line.Count))], Refused),
+        ["one copied and changed"] = (order => order.Lines[1] = Copy(order.Lines[1], 3), "a10 b20 c30"),
+        ["one copied and reset"] = (order => order.Lines[1] = Copy(order.Lines[1], 0), Refused),
         ["copied, changed and moved"] = (order => order.Lines = [Copy(order.Lines[1], 7)], Refused),
     };
 
@@ -33,7 +36,10 @@ public sealed class KeptMemberTests(RunningBuilds builds) : IClassFixture<Runnin
     {
         ["with"] = (all => all.SetItem(1, all[1] with { Amount = 9 }), "a10 b20 c30"),
         ["with, moved"] = (all => all.RemoveAt(0).Add(all[0] with { Amount = 9 }), "b20 c30 a10"),
-        ["window"] = (all => all.RemoveAt(0).Add(new("d", 1)), "b20 c30 d0"),
+        ["window"] = (all => all.RemoveAt(0).Add(new("d", 2)), "b20 c30 d0"),
+        ["renamed and moved, or window"] = (all => all.RemoveAt(0).Add(all[0] with { Text = "d" }), Refused),
+        ["shifted and renamed"] = (all => [.. all.Skip(1).Select(one => one with { Text = $"{one.Text}!" })], Refused),
+        ["shifted, with"] = (all => [.. all.Skip(1).Select(one => one with { Amount = one.Amount - 1 })], "b20 c30"),
         ["duplicated"] = (all => all.Add(all[0] with { Amount = 9 }), "a10 b20 c30 a0"),
         ["other"] = (all => all.SetItem(1, new("d", 9)), "a10 d0 c30"),
         ["renamed or other"] = (all => all.SetItem(1, all[1] with { Text = "d" }), Refused),
@@ -93,23 +99,29 @@ public sealed class KeptMemberTests(RunningBuilds builds) : IClassFixture<Runnin
 
     [Theory]
     [MemberData(nameof(Formats))]
-    public async Task In_a_dictionary_a_value_follows_the_id_of_its_copy(string format)
+    public async Task A_number_does_not_identify_an_item_because_items_can_be_renumbered(string format)
     {
-        var stored = new After { Slots = { [1] = new(7, 1, 70), [2] = new(8, 2, 80), [3] = new(9, 3, 90) } };
+        var stored = new After { Slots = { [1] = new(1, 5, 70), [2] = new(2, 6, 80), [3] = new(3, 7, 90) } };
 
-        var order = await SaveAsync(format, stored, order => order.Slots = new()
-        {
-            [1] = order.Slots[2] with { Count = 5 },
-            [2] = order.Slots[1] with { Count = 5 },
-            [4] = order.Slots[3] with { Count = 5 },
-        });
-
-        Assert.Equal([80, 70, 90], order.Slots.Values.Select(one => one.Weight));
+        await Assert.ThrowsAsync<ArgumentException>(() => SaveAsync(format, stored, order =>
+            (order.Slots[1], order.Slots[2]) = (order.Slots[2] with { Id = 1 }, order.Slots[1] with { Id = 2 })));
+        var order = await SaveAsync(format, stored, order => order.Slots[2] = order.Slots[2] with { Count = 5 });
+        Assert.Equal([70, 80, 90], order.Slots.Values.Select(one => one.Weight));
     }
 
     [Theory]
     [MemberData(nameof(Formats))]
-    public async Task A_write_of_other_objects_finds_a_move_by_its_content_and_refuses_a_swap(string format)
+    public async Task A_number_that_another_item_had_does_not_show_a_move(string format)
+    {
+        var stored = new After { Slots = { [1] = new(0, 5, 70), [2] = new(0, 4, 80) } };
+
+        await Assert.ThrowsAsync<ArgumentException>(() => SaveAsync(
+            format, stored, order => order.Slots = order.Slots.ToDictionary(one => one.Key, one => one.Value with { Count = one.Value.Count - 1 })));
+    }
+
+    [Theory]
+    [MemberData(nameof(Formats))]
+    public async Task A_write_of_other_objects_finds_a_move_and_a_swap_by_the_content(string format)
     {
         var order = await ReplaceAsync(order =>
         {
@@ -121,8 +133,8 @@ public sealed class KeptMemberTests(RunningBuilds builds) : IClassFixture<Runnin
 
         Assert.Equal((10, 50, 0), (order.ByName["moved"].Discount, order.ByName["k"].Discount, order.Current!.Discount));
         Assert.Equal([40, 20, 30], order.Lines.Select(line => line.Discount));
-        await Assert.ThrowsAsync<ArgumentException>(
-            () => ReplaceAsync(order => (order.Current, order.ByName["k"]) = (order.ByName["k"], order.Current!)));
+        order = await ReplaceAsync(order => (order.Current, order.ByName["k"]) = (order.ByName["k"], order.Current!));
+        Assert.Equal((50, 40), (order.Current!.Discount, order.ByName["k"].Discount));
 
         Task<After> ReplaceAsync(Action<Before> edit) => builds.ReplaceAsync(format, Order(), HistoryOf(format), edit);
     }
@@ -147,7 +159,7 @@ public sealed class KeptMemberTests(RunningBuilds builds) : IClassFixture<Runnin
 
     [Theory]
     [MemberData(nameof(Formats))]
-    public async Task A_value_follows_its_member_and_its_key_when_the_object_is_replaced(string format)
+    public async Task Another_object_in_a_member_or_under_a_key_inherits_nothing(string format)
     {
         var order = await SaveAsync(format, Order(), order =>
         {
@@ -158,8 +170,8 @@ public sealed class KeptMemberTests(RunningBuilds builds) : IClassFixture<Runnin
             order.Lines.RemoveAt(0);
         });
 
-        Assert.Equal((500, "x", 40), (order.Credit, order.Current!.Sku, order.Current.Discount));
-        Assert.Equal(["k y50", "moved a10"], order.ByName.Select(entry => $"{entry.Key} {entry.Value.Sku}{entry.Value.Discount}").Order());
+        Assert.Equal((500, "x", 0), (order.Credit, order.Current!.Sku, order.Current.Discount));
+        Assert.Equal(["k y0", "moved a10"], order.ByName.Select(entry => $"{entry.Key} {entry.Value.Sku}{entry.Value.Discount}").Order());
     }
 
     [Theory]
@@ -172,6 +184,42 @@ public sealed class KeptMemberTests(RunningBuilds builds) : IClassFixture<Runnin
             order.Current = new() { Sku = "x" };
         });
         Assert.Equal((40, 0), (order.Lines[^1].Discount, order.Current!.Discount));
+    }
+
+    [Theory]
+    [MemberData(nameof(Formats))]
+    public async Task A_copy_in_the_place_of_an_object_that_has_moved_gets_its_value_too(string format)
+    {
+        var order = await SaveAsync(format, Order(), order =>
+        {
+            order.Lines.Add(order.Current!);
+            order.Current = new() { Sku = order.Current!.Sku, Count = 9 };
+        });
+        Assert.Equal((40, 40), (order.Lines[^1].Discount, order.Current!.Discount));
+    }
+
+    [Theory]
+    [MemberData(nameof(Formats))]
+    public async Task Equal_items_keep_their_values_while_none_of_them_is_added_or_removed(string format)
+    {
+        var stored = new After { Ranks = [new(1, 1, 10), new(1, 1, 20), new(2, 2, 30)] };
+
+        var order = await builds.ReplaceAsync<After, Before>(format, stored, HistoryOf(format), order => order.Ranks.Insert(0, new(3, 3)));
+        Assert.Equal([0, 10, 20, 30], order.Ranks.Select(one => one.Prize));
+        await Assert.ThrowsAsync<ArgumentException>(
+            () => builds.ReplaceAsync<After, Before>(format, stored, HistoryOf(format), order => order.Ranks.RemoveAt(0)));
+    }
+
+    [Theory]
+    [MemberData(nameof(Formats))]
+    public async Task A_read_asks_the_cluster_only_about_a_member_that_the_known_contracts_lack(string format)
+    {
+        var before = builds.Questions;
+        await SaveAsync(format, Order(), _ => { });
+        Assert.Equal(before, builds.Questions);
+
+        await builds.RollBackAsync<After, Before>(format, Order(), MemberHistory.Unknown, acceptsLoss: false);
+        Assert.True(builds.Questions > before);
     }
 
     [Theory]

@@ -37,6 +37,9 @@ public sealed class RunningBuilds : IDisposable, INoteStore, ILogger
     /// <summary>The text of the last record that <see cref="RollBackAsync{TStored, TFormer}"/> has saved.</summary>
     public string LastRecord { get; private set; } = "";
 
+    /// <summary>How often a read has asked the cluster for the contracts.</summary>
+    public int Questions { get; private set; }
+
     bool INoteStore.IsRemote => false;
 
     public void Dispose()
@@ -90,7 +93,7 @@ public sealed class RunningBuilds : IDisposable, INoteStore, ILogger
         var state = (GrainId.Create(typeof(TStored).DeclaringType!.Name, "1"), "state");
         var own = ValuesOf(format, typeof(TStored));
         var former = ValuesOf(format, typeof(TFormer));
-        var keeper = KeeperOf(format, typeof(TFormer), new FixedRules(history, acceptsLoss));
+        var keeper = KeeperOf(format, typeof(TFormer), new FixedRules(this, history, acceptsLoss));
         var record = Rename<TStored, TFormer>(format, await own.WriteAsync(value, "The state", header: default, state, default));
         foreach (var activation in (Action<TFormer>[][])[edits, [_ => { }]])
         {
@@ -101,7 +104,7 @@ public sealed class RunningBuilds : IDisposable, INoteStore, ILogger
                 edit(read);
                 record = await former.WriteAsync(read, "The state", header: default, state, default);
                 if (kept is not null)
-                    (record, kept) = await keeper.AddToAsync(record, start: 0, read, kept);
+                    (record, kept) = await keeper.AddToAsync(record, start: 0, read, kept, StateOrigin.Unknown);
             }
         }
 
@@ -110,19 +113,30 @@ public sealed class RunningBuilds : IDisposable, INoteStore, ILogger
     }
 
     /// <summary>Like <see cref="RollBackAsync{TStored, TFormer}"/>, for a write that shares no object with the stored record.</summary>
-    internal async Task<TStored> ReplaceAsync<TStored, TFormer>(string format, TStored value, MemberHistory history, Action<TFormer> edit)
+    internal async Task<TStored> ReplaceAsync<TStored, TFormer>(
+        string format, TStored value, MemberHistory history, Action<TFormer> edit, StateOrigin origin = StateOrigin.Edit)
     {
         var state = (GrainId.Create(typeof(TStored).DeclaringType!.Name, "1"), "state");
         var own = ValuesOf(format, typeof(TStored));
         var former = ValuesOf(format, typeof(TFormer));
-        var keeper = KeeperOf(format, typeof(TFormer), new FixedRules(history, acceptsLoss: false));
+        var keeper = KeeperOf(format, typeof(TFormer), new FixedRules(this, history, acceptsLoss: false));
         var record = Rename<TStored, TFormer>(format, await own.WriteAsync(value, "The state", header: default, state, default));
         var kept = await keeper.FindAsync(record, await former.ReadAsync<TFormer>(record, state), state, default);
         var changed = (await former.ReadAsync<TFormer>(record, state))!;
         edit(changed);
         var written = await former.WriteAsync(changed, "The state", header: default, state, default);
-        (record, _) = await keeper.AddToAsync(written, start: 0, changed, kept!);
+        (record, _) = await keeper.AddToAsync(written, start: 0, changed, kept!, origin);
         return (await own.ReadAsync<TStored>(Rename<TFormer, TStored>(format, record), state))!;
+    }
+
+    /// <summary>Returns what an activation of a former build holds after its read.</summary>
+    internal async Task<KeptMembers?> ReadKeptAsync<TStored, TFormer>(string format, TStored value, MemberHistory history)
+    {
+        var state = (GrainId.Create(typeof(TStored).DeclaringType!.Name, "1"), "state");
+        var written = await ValuesOf(format, typeof(TStored)).WriteAsync(value, "The state", header: default, state, default);
+        var record = Rename<TStored, TFormer>(format, written);
+        var read = await ValuesOf(format, typeof(TFormer)).ReadAsync<TFormer>(record, state);
+        return await KeeperOf(format, typeof(TFormer), new FixedRules(this, history, acceptsLoss: false)).FindAsync(record, read, state, default);
     }
 
     /// <summary>Reads a record of the same build. It fails if the rules are needed.</summary>
@@ -205,7 +219,7 @@ public sealed class RunningBuilds : IDisposable, INoteStore, ILogger
             new OrleansGrainStorageSerializer(services.GetRequiredService<Serializer>()), new RenamedTypes(services), usesStreams: true))
         .PostConfigure<TypeManifestOptions>(manifest =>
         {
-            foreach (var type in typeof(Edits).GetNestedTypes(BindingFlags.NonPublic).Append(typeof(KeptClasses))
+            foreach (var type in typeof(Edits).GetNestedTypes(BindingFlags.NonPublic).Append(typeof(KeptClasses)).Append(typeof(BookingClasses))
                 .SelectMany(edit => edit.GetNestedTypes(BindingFlags.NonPublic)))
             {
                 var name = type.GetCustomAttribute<AliasAttribute>()?.Alias ?? $"{type.DeclaringType!.Name}-{type.Name}";
@@ -217,10 +231,16 @@ public sealed class RunningBuilds : IDisposable, INoteStore, ILogger
         })
         .BuildServiceProvider();
 
-    private sealed class FixedRules(MemberHistory history, bool acceptsLoss) : IKeptRules
+    private sealed class FixedRules(RunningBuilds builds, MemberHistory history, bool acceptsLoss) : IKeptRules
     {
         public KeptRules Find(KeptState state) => new(state, history, acceptsLoss);
 
-        public ValueTask<KeptRules> FindAsync(KeptState state, CancellationToken cancellationToken) => new(Find(state));
+        public ValueTask<KeptRules> FindAsync(KeptState state, CancellationToken cancellationToken)
+        {
+            builds.Questions++;
+            return new(Find(state));
+        }
+
+        public bool MayHaveOtherMembers(KeptState state, Type stored) => true;
     }
 }

@@ -27,12 +27,13 @@ internal sealed class CollectionSteps(TransactionEncoder encoder, string group, 
         EncodedItem[] items = [new(KeyCodec.Encode(key), values.Serialize(value))];
         encoder.NoteReplacement(header, items[0].Key, value: null);
         Add(dictionary.Grain, dictionary.StateName, header, _ => DictionaryChanges.Set<TKey>(items, null, timeToLive));
-        if (values.Keeper is null || _removed.Exists(IsItem))
+        if (!values.MustLook || _removed.Exists(IsItem))
             return;
+        var origin = encoder.OriginOf([.. header, .. items[0].Key]);
         encoder.KeepInLastStep(async (client, stop) =>
         {
             var collection = new CollectionClient(client, header, holder: null, SiloTime.Of(services));
-            await DictionaryChanges.KeepAsync<TKey, TValue>(collection, items, values, stop).ConfigureAwait(false);
+            await DictionaryChanges.KeepAsync<TKey, TValue>(collection, items, values, origin, stop).ConfigureAwait(false);
             return DictionaryChanges.Set<TKey>(items, null, timeToLive).ToArray();
         });
 

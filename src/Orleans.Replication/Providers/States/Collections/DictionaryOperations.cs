@@ -122,7 +122,7 @@ internal sealed class DictionaryOperations(OperationRunner runner)
         public void Set(TKey key, TValue value, TimeSpan? timeToLive)
         {
             var (encoded, bytes, ticks) = (KeyCodec.Encode(key), values.Serialize(value), DictionaryChanges.TicksOf(timeToLive));
-            if (values.Keeper is { } keeper)
+            if (values is { MustLook: true, Keeper: { } keeper })
                 bytes = keeper.AddTo(bytes, value, FindKept(encoded, value, keeper)).ToArray();
             Use(stored =>
             {

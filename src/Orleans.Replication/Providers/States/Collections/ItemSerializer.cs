@@ -25,8 +25,11 @@ internal sealed class ItemSerializer<T>(IServiceProvider services, byte[] header
     /// <summary>Writes a number with its type. Without that, Orleans would read its bits as any other kind of number.</summary>
     private StateSerializer<object?> Typed => field ??= services.GetRequiredService<StateSerializer<object?>>();
 
-    /// <summary>Null until this process has read an item with members that its build lacks.</summary>
-    public StateKeeper<T>? Keeper => Number is null && States is { Keeper: { IsNeeded: true } keeper } ? keeper : null;
+    /// <summary>Null for numbers, which have no members.</summary>
+    public StateKeeper<T>? Keeper => Number is null ? States.Keeper : null;
+
+    /// <summary>True if a write must look at the stored item, because that may have members which this build lacks.</summary>
+    public bool MustLook => Keeper?.MustLook(header, DictionaryKind.Provider) == true;
 
     /// <exception cref="ArgumentException">The value is nested too deeply, or cannot be read again.</exception>
     /// <exception cref="ReplicationConfigurationException">Orleans cannot serialize the value.</exception>

@@ -5,6 +5,7 @@ using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Providers.States.Checks;
 using Orleans.Replication.Raft.StateMachine;
+using Orleans.Replication.Serialization.Kept;
 using Orleans.Serialization;
 
 namespace Orleans.Replication.Providers.States.Collections;
@@ -118,8 +119,9 @@ internal sealed class ReplicatedDictionary<TKey, TValue>(
             guard?.CheckItem(reference.Grain, reference.StateName, client.Header, key);
         var followsRead = expectedVersion is null && !Overwriting.IsIntended;
         EncodedItem[] items = [new(KeyCodec.Encode(key), _values.Serialize(value))];
+        var origin = expectedVersion is null ? StateOrigin.Unknown : StateOrigin.Edit;
         if (expectedVersion != 0)
-            await DictionaryChanges.KeepAsync<TKey, TValue>(client, items, _values, cancellationToken).ConfigureAwait(false);
+            await DictionaryChanges.KeepAsync<TKey, TValue>(client, items, _values, origin, cancellationToken).ConfigureAwait(false);
         return followsRead && HasRead(items)
             ? await SetAfterReadAsync(items, timeToLive, cancellationToken).ConfigureAwait(false)
             : await SetEncodedAsync(items, expectedVersion, timeToLive, cancellationToken).ConfigureAwait(false);
@@ -168,7 +170,7 @@ internal sealed class ReplicatedDictionary<TKey, TValue>(
         List<KeyValuePair<TKey, TValue>> all = [.. items];
         all.ForEach(item => guard?.CheckItem(reference.Grain, reference.StateName, client.Header, item.Key));
         EncodedItem[] encoded = [.. all.Select(item => new EncodedItem(KeyCodec.Encode(item.Key), _values.Serialize(item.Value)))];
-        await DictionaryChanges.KeepAsync<TKey, TValue>(client, encoded, _values, cancellationToken).ConfigureAwait(false);
+        await DictionaryChanges.KeepAsync<TKey, TValue>(client, encoded, _values, StateOrigin.Unknown, cancellationToken).ConfigureAwait(false);
         _ = HasRead(encoded)
             ? await SetAfterReadAsync(encoded, timeToLive, cancellationToken).ConfigureAwait(false)
             : await SetEncodedAsync(encoded, expectedVersion: null, timeToLive, cancellationToken).ConfigureAwait(false);
@@ -298,19 +300,16 @@ internal static class DictionaryChanges
 {
     /// <summary>Adds the members of the stored items that this build lacks. Usually there are none, and it does not wait.</summary>
     public static async ValueTask KeepAsync<TKey, TValue>(
-        CollectionClient client, EncodedItem[] items, ItemSerializer<TValue> values, CancellationToken cancellationToken)
+        CollectionClient client, EncodedItem[] items, ItemSerializer<TValue> values, StateOrigin origin, CancellationToken cancellationToken)
     {
-        if (values.Keeper is not { } keeper)
-            return;
-
-        // One answer for all items could be too large.
-        for (var i = 0; i < items.Length; i++)
+        // One answer for all items could be too large. Meanwhile the contracts may show that the others need no look.
+        for (var i = 0; i < items.Length && values is { MustLook: true, Keeper: { } keeper }; i++)
         {
             var query = CollectionClient.Begin(CollectionRequest.Get).Text(KeyCodec.Of<TKey>().Name).Byte(1).Count(1).Bytes(items[i].Key);
             var answer = await client.QueryAsync(query.ToArray(), ReadConsistency.Linearizable, cancellationToken).ConfigureAwait(false);
             var reader = FieldReader.Body(answer.Body);
             var stored = reader.Count() == 0 ? default : StoredItem.Read(ref reader).Value;
-            var record = await keeper.AddToAsync(items[i].Value, stored, client.Header, DictionaryKind.Provider, cancellationToken)
+            var record = await keeper.AddToAsync(items[i].Value, stored, origin, client.Header, DictionaryKind.Provider, cancellationToken)
                 .ConfigureAwait(false);
             items[i] = items[i] with { Value = record };
         }

@@ -15,6 +15,15 @@ internal static class Rollbacks
         Binary,
     }
 
+    /// <summary>The ways to save a value that the process has not read.</summary>
+    public enum Form
+    {
+        State,
+        StateInTransaction,
+        Item,
+        ItemInTransaction,
+    }
+
     [Scenario]
     public static async Task A_rollback_drops_no_value_and_a_clear_drops_all(Simulation sim, Format format)
     {
@@ -40,6 +49,37 @@ internal static class Rollbacks
         await it.ChangeAsync(0);
         await it.RunAsync<WithCredit>();
         await it.RequireCreditsAsync(0, 0, 0, 500, 500);
+    }
+
+    [Scenario]
+    public static Task A_form_keeps_the_new_member_on_a_silo_that_has_never_read_it(Simulation sim, Form form) =>
+        SaveFormAsync(sim, form, deployment => deployment.Silos[1]);
+
+    [Scenario]
+    public static Task A_form_keeps_the_new_member_on_a_silo_without_a_replica(Simulation sim, Form form) =>
+        SaveFormAsync(sim, form, deployment => deployment.Nodes.Except(deployment.Silos).First());
+
+    [Scenario]
+    public static async Task A_write_follows_the_object_that_was_read_and_refuses_another_one_with_the_same_change(Simulation sim)
+    {
+        var it = await Customers.StartAsync<WithCredit>(sim, Format.Binary, silos: 1);
+        await it.ChangeAsync(500);
+        await it.RunAsync<Plain>();
+
+        var refusal = await it.Deployment.TryCallAsync(services => Handle(services).OverwriteAsync(new()).AsTask());
+        sim.Require(refusal?.Message.Contains("Plain.Credit' was replaced", StringComparison.Ordinal) == true, $"A new object: {refusal}");
+        await it.Deployment.CallAsync(async services =>
+        {
+            var state = Handle(services);
+            var read = await state.ReadAsync();
+            read.Visits = 0;
+            return await state.OverwriteAsync(read);
+        });
+
+        await it.RunAsync<WithCredit>();
+        await it.RequireCreditsAsync(500, 500, 500, 500, 500);
+
+        static IReplicatedState<Plain> Handle(IServiceProvider services) => services.GetRequiredService<IReplicationGroup>().GetState(StateOf<Plain>());
     }
 
     [Scenario]
@@ -98,6 +138,43 @@ internal static class Rollbacks
         sim.Require(it.Mailbox.Received.SetEquals(posted), $"Of {string.Join(' ', posted)}, {string.Join(' ', it.Mailbox.Received)} arrived.");
     }
 
+    /// <summary>The saving process has used the contracts before the new build has arrived.</summary>
+    private static async Task SaveFormAsync(Simulation sim, Form form, Func<Deployment, Node> choose)
+    {
+        var it = await Customers.StartAsync<Plain>(sim, Format.Binary, silos: 3, hasWorker: true);
+        var saver = choose(it.Deployment);
+        var updated = it.Deployment.Silos[0];
+        var version = await saver.CallAsync(services => SaveAsync(services, form, new Plain { Visits = 1 }, version: 0));
+        version = await saver.CallAsync(services => SaveAsync(services, form, new Plain { Visits = 2 }, version));
+        await it.Deployment.RollOutAsync(it.With<WithCredit>(), only: [updated]);
+        version = await updated.CallAsync(services => SaveAsync(services, form, new WithCredit { Visits = 3, Credit = 500 }, version));
+
+        // Only the version shows that this is an edit, because it resets the only member.
+        await saver.CallAsync(services => SaveAsync(services, form, new Plain(), version));
+
+        var read = await updated.CallAsync(async services => form is Form.Item or Form.ItemInTransaction
+            ? (await services.GetRequiredService<IReplicationGroup>().GetDictionary(ItemsOf<WithCredit>()).TryGetValueAsync(1))!.Value.Value
+            : await services.GetRequiredService<IReplicationGroup>().GetState(StateOf<WithCredit>()).ReadAsync());
+        sim.Require(read is { Visits: 0, Credit: 500 }, $"The state has {read.Visits} visits and the credit {read.Credit}.");
+    }
+
+    private static async Task<long> SaveAsync<TState>(IServiceProvider services, Form form, TState value, long version)
+    {
+        var group = services.GetRequiredService<IReplicationGroup>();
+        return form switch
+        {
+            Form.State => await group.GetState(StateOf<TState>()).WriteAsync(value, version),
+            Form.Item => await group.GetDictionary(ItemsOf<TState>()).SetAsync(1, value, version),
+            Form.StateInTransaction =>
+                (await group.TransactAsync(new GroupTransaction().Require(StateOf<TState>(), version).Write(StateOf<TState>(), value))).Version,
+            _ => (await group.TransactAsync(new GroupTransaction().Require(ItemsOf<TState>(), 1, version).Set(ItemsOf<TState>(), 1, value))).Version,
+        };
+    }
+
+    private static StateReference<TState> StateOf<TState>() => new(GrainId.Create(CustomerBuilds.Type, "a"), "replicated");
+
+    private static DictionaryReference<int, TState> ItemsOf<TState>() => new(GrainId.Create(CustomerBuilds.Type, "a"), "items");
+
     private sealed class Customers
     {
         private readonly Simulation _sim;
@@ -114,10 +191,11 @@ internal static class Rollbacks
 
         public Mailbox Mailbox { get; } = new();
 
-        public static async Task<Customers> StartAsync<TState>(Simulation sim, Format format, int silos)
+        public static async Task<Customers> StartAsync<TState>(Simulation sim, Format format, int silos, bool hasWorker = false)
             where TState : class, IAccount, new()
         {
-            var it = new Customers(sim, Settings.Default(sim) with { Silos = silos, StoresBinary = format == Format.Binary });
+            var settings = Settings.Default(sim) with { Silos = silos, HasWorker = hasWorker, StoresBinary = format == Format.Binary };
+            var it = new Customers(sim, settings);
             it.Deployment.Settings = it.With<TState>();
             await it.Deployment.StartAsync();
             await sim.Delay(Seconds(6));
