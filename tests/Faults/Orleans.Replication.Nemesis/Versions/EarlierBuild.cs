@@ -17,8 +17,12 @@ internal sealed class EarlierBuild(string folder)
     private static readonly ConcurrentDictionary<string, Lazy<Task<EarlierBuild>>> Builds = [];
 
     /// <summary>The last release, or <see cref="NemesisSettings.EarlierCommit"/>.</summary>
-    public static string Last =>
-        NemesisSettings.EarlierCommit ?? File.ReadLines(Path.Combine(Root, "build", "releases.txt")).Last().Split(' ')[0];
+    public static string Last => NemesisSettings.EarlierCommit ?? LastLine[0];
+
+    /// <summary>The newest cluster version of the last release.</summary>
+    public static string LastVersion => LastLine[2];
+
+    private static string[] LastLine => File.ReadLines(Path.Combine(Root, "build", "releases.txt")).Last().Split(' ');
 
     public string KeyValue => Output("samples/KeyValue", "KeyValue.dll");
 

@@ -31,7 +31,7 @@ public sealed class ReadmeUpgradeTests(ITestOutputHelper output) : IAsyncDisposa
     }
 
     [Fact]
-    public async Task No_call_between_silos_fails_in_the_upgrade_the_rollback_and_the_rise()
+    public async Task No_call_fails_in_the_upgrade_the_rollback_and_the_rise()
     {
         var (earlier, current) = await BuildAsync();
         var silos = _ports.Select(AddSilo).ToArray();
@@ -44,18 +44,13 @@ public sealed class ReadmeUpgradeTests(ITestOutputHelper output) : IAsyncDisposa
         await RollAsync("second upgrade", silos, current);
         var status = await RunToolAsync("status");
         output.WriteLine(status);
-        Assert.Contains("The gateway is open (gateway)", status, StringComparison.Ordinal);
-        Assert.Contains($"Cluster version {ClusterVersions.Oldest};", status, StringComparison.Ordinal);
-
-        // A client of release 0.8.0 can lose a call when its gateway stops, whatever the release of that silo. So it only has to go on.
-        await oldClient.WaitForCallsAsync(CallsPerStep);
+        Assert.Contains($"Cluster version {EarlierBuild.LastVersion};", status, StringComparison.Ordinal);
 
         Assert.Contains($"Cluster version {ClusterVersions.Newest},", await RunToolAsync("raise-version"), StringComparison.Ordinal);
-        await Eventually.HoldsAsync(() => oldClient.HasLogged("it has proven no token"), "the refusal of the old client", Cancelled);
-        await Task.WhenAll(silos.Append(newClient).Select(caller => caller.WaitForCallsAsync(5 * CallsPerStep)));
+        await Task.WhenAll(_callers.Select(caller => caller.WaitForCallsAsync(5 * CallsPerStep)));
 
         output.WriteLine(string.Join(", ", _callers));
-        Assert.Empty(silos.Append(newClient).SelectMany(caller => caller.Errors));
+        Assert.Empty(_callers.SelectMany(caller => caller.Errors));
     }
 
     private async Task RollAsync(string step, Caller[] silos, string program)
@@ -79,6 +74,7 @@ public sealed class ReadmeUpgradeTests(ITestOutputHelper output) : IAsyncDisposa
         $"Orleans:Replication:ListenAddresses:0=/ip4/127.0.0.1/tcp/{ports[0]}",
         $"Orleans:Replication:Discovery={Names}",
         "Orleans:Replication:ClusterSecret=the-secret-of-all-silos",
+        "Orleans:Replication:RequireExistingCluster=false",
         $"Orleans:Replication:AdminToken={AdminToken}",
         $"Orleans:Replication:DataDirectory={PathOf($"silo{number}")}",
 
@@ -179,8 +175,6 @@ public sealed class ReadmeUpgradeTests(ITestOutputHelper output) : IAsyncDisposa
             if (_process!.HasExited)
                 Assert.Fail($"{name} has ended: {_process.LogTail(30)}");
         }
-
-        public bool HasLogged(string text) => _process!.LogTail(500).Contains(text, StringComparison.Ordinal);
 
         public ValueTask DisposeAsync() => _process?.DisposeAsync() ?? default;
 

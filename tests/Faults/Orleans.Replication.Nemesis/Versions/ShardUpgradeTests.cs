@@ -25,10 +25,10 @@ public sealed class ShardUpgradeTests(ITestOutputHelper output)
     [Fact]
     public Task Silos_can_go_back_until_the_version_rises_and_no_write_is_lost() => UpgradeAsync(EarlierBuild.Last);
 
-    /// <summary>The last release keeps the version of its data for the hold time. The first new silo raises it to the oldest one.</summary>
+    /// <summary>The last release raises old data to the oldest version, and keeps that for the hold time. The rise then skips a version.</summary>
     [Fact]
     [Trait("Takes", "longest")]
-    public Task That_also_holds_for_a_cluster_that_is_still_below_the_oldest_version() => UpgradeAsync(EarlierBuild.OfFormat2);
+    public Task That_also_holds_for_a_cluster_that_is_still_at_the_oldest_version() => UpgradeAsync(EarlierBuild.OfFormat2);
 
     [Fact]
     [Trait("Takes", "longest")]
@@ -96,7 +96,7 @@ public sealed class ShardUpgradeTests(ITestOutputHelper output)
         if (foundedBy != EarlierBuild.Last)
         {
             await RestartAllAsync(cluster, earlier.Silo);
-            Assert.Equal(ClusterVersions.Unstated, (await ReadVersionAsync(cluster, cluster.Silos[0])).Current);
+            Assert.Equal(ClusterVersions.Oldest, (await ReadVersionAsync(cluster, cluster.Silos[0])).Current);
         }
 
         _pauses.Begin("all earlier");
