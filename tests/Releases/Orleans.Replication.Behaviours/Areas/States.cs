@@ -51,8 +51,7 @@ public static class States
     {
         var (number, text) = (group.State<int>(facts, "number"), group.State<string?>(facts, "text"));
         await number.WriteAsync(7);
-        await number.ApplyAsync(new ResetNumber());
-        facts.Note("a number that becomes 0", await number.ReadAsync());
+        await facts.Try("a number that becomes 0", async () => (await number.ApplyAsync(new ResetNumber()), await number.ReadAsync()));
         await text.WriteAsync("seven");
         await facts.Try("a nullable state that becomes null",
             async () => (await text.ApplyAsync(new ResetText()), await text.ReadAsync()));
