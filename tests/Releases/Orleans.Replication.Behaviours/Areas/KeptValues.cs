@@ -34,10 +34,10 @@ public static class KeptValues
             await storage.WriteStateAsync("state", grain, later);
             var earlier = new GrainState<Dictionary<int, Booking>>([]);
             await storage.ReadStateAsync("state", grain, earlier);
-            edit(earlier.State);
+            edit(earlier.State!);
             await storage.WriteStateAsync("state", grain, earlier);
             await storage.ReadStateAsync("state", grain, later);
-            return string.Join(", ", later.State.Values.Select(booking => $"{booking.Guest} {booking.Phone}").Order(StringComparer.Ordinal));
+            return string.Join(", ", later.State!.Values.Select(booking => $"{booking.Guest} {booking.Phone}").Order(StringComparer.Ordinal));
         });
     }
 
