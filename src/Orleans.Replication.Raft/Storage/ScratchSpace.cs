@@ -51,7 +51,7 @@ internal sealed class ScratchSpace : IDisposable
         // Here, DeleteOnClose needs a process that still runs. An open file needs no name.
         const UnixFileMode Private = UnixFileMode.UserRead | UnixFileMode.UserWrite;
         var file = new FileStream(path, new FileStreamOptions { Mode = FileMode.CreateNew, Access = FileAccess.ReadWrite, UnixCreateMode = Private });
-        File.Delete(path);
+        HeldFiles.Delete(path);
         return file;
     }
 

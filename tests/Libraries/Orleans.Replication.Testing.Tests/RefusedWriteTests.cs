@@ -18,8 +18,10 @@ public sealed class RefusedWriteTests(RefusedWriteTests.Silos silos) : IClassFix
     public async Task Only_the_refused_ones_of_many_waiting_calls_fail(bool isOneWay)
     {
         var names = Enumerable.Range(0, 200).Select(n => n % 4 == 0 ? Taken : $"{n}").ToList();
-        await _squad.Names();
         var holding = _squad.Hold();
+
+        // Orleans keeps no order of calls. A refusal that overtakes this call would move it to an activation that is never released.
+        await Eventually.HoldsAsync(async _ => await _squad.IsHeld(), "the grain to be busy", TestContext.Current.CancellationToken);
         var calls = names.ConvertAll(name => Record.ExceptionAsync(() => isOneWay ? _squad.Post(name) : _squad.Add(name)).AsTask());
         await _squad.Release();
         await holding;
@@ -96,7 +98,11 @@ public interface ISquadGrain : IGrainWithStringKey
     Task<string[]> Names();
 
     /// <summary>Lets the other calls wait until <see cref="Release"/>.</summary>
+    [ResponseTimeout("00:03:00")]
     Task Hold();
+
+    [AlwaysInterleave]
+    Task<bool> IsHeld();
 
     [AlwaysInterleave]
     Task Release();
@@ -106,6 +112,7 @@ public interface ISquadGrain : IGrainWithStringKey
 public sealed class SquadGrain([PersistentState("names")] IPersistentState<List<string>> names) : Grain, ISquadGrain
 {
     private readonly TaskCompletionSource _released = new();
+    private bool _isHeld;
 
     public Task Add(string name)
     {
@@ -138,7 +145,13 @@ public sealed class SquadGrain([PersistentState("names")] IPersistentState<List<
 
     public Task<string[]> Names() => Task.FromResult<string[]>([.. names.State]);
 
-    public Task Hold() => _released.Task;
+    public Task Hold()
+    {
+        _isHeld = true;
+        return _released.Task;
+    }
+
+    public Task<bool> IsHeld() => Task.FromResult(_isHeld);
 
     public Task Release()
     {

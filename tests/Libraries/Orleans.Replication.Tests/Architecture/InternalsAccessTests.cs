@@ -37,6 +37,9 @@ public sealed partial class InternalsAccessTests
         "StoredFormat.cs: nonPublic", "StoredFormat.cs: GetField", "StoredFormat.cs: StoredMembers.Own",
         "SkippedInitializers.cs: StoredMembers.Own", "RecordFormat.cs: StoredMembers.Own", "BinaryRecords.cs: GetMember",
         "JsonRecords.cs: GetMember", "JsonRecords.cs: StoredMembers.Own", "PlainMembers.cs: StoredMembers.Own",
+        "RecordFormat.cs: GetMethod", "FailureFilter.cs: GetType",
+        // The code of the application.
+        "ViewCode.cs: NonPublic", "SelectorCode.cs: GetMethod", "SelectorCode.cs: NonPublic",
         // Whether a grain overrides a protected method.
         "DeclaredContracts.cs: NonPublic",
         // Our own generic methods.

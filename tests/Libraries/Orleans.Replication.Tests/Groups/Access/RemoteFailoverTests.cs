@@ -86,7 +86,7 @@ public sealed class RemoteFailoverTests(AccessCluster cluster) : IClassFixture<A
         var error = await Assert.ThrowsAsync<ReplicationOutcomeUnknownException>(async () => await state.ApplyAsync(new Add(1), Cancelled));
         Assert.Contains(losing.Address.Split('/')[^1], error.Message, StringComparison.Ordinal);
         Assert.Equal(1, losing.Taken);
-        await Assert.ThrowsAsync<ReplicationOutcomeUnknownException>(async () => await state.WriteAsync(new Basket(), null, Cancelled));
+        await Assert.ThrowsAsync<ReplicationOutcomeUnknownException>(async () => await state.WriteAsync(new Basket(), expectedVersion: 0, Cancelled));
         Assert.Equal(2, losing.Taken);
     }
 
@@ -230,7 +230,9 @@ public sealed class RemoteFailoverTests(AccessCluster cluster) : IClassFixture<A
             new OnlyPauses(),
             notesMembers: false);
         var state = services.GetRequiredService<IReplicationGroup>().GetState(_a);
-        var error = await Assert.ThrowsAnyAsync<Exception>(async () => await state.WriteAsync(new Basket(), null, Cancelled));
+
+        // A write that may replace a record would first read it, because the client cannot get the contracts.
+        var error = await Assert.ThrowsAnyAsync<Exception>(async () => await state.WriteAsync(new Basket(), expectedVersion: 0, Cancelled));
         Assert.IsType(expected, error);
         Assert.Contains($"{(FailureKind)kind}, it says.", error.Message, StringComparison.Ordinal);
     }
