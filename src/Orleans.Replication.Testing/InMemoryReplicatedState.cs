@@ -37,7 +37,7 @@ public sealed class InMemoryReplicatedState<TState> : IReplicatedState<TState>, 
         var group = new InMemoryGroup(named.Group, services.GetRequiredService<OperationRunner>(), timeProvider ?? TimeProvider.System);
         try
         {
-            _state = new ReplicatedState<TState>(group, named, named.Grain, services) { Guard = StateServices.Ordinary(group) };
+            _state = new ReplicatedState<TState>(group, named, named.Grain, services) { Guard = StateServices.GuardOf(group) };
         }
         catch (Exception error) when (MissingSerializer.IsCauseOf(error))
         {
@@ -51,8 +51,8 @@ public sealed class InMemoryReplicatedState<TState> : IReplicatedState<TState>, 
     /// </summary>
     public bool StrictGrains
     {
-        get => _state.Guard == StateServices.Strict;
-        init => _state.Guard = value ? StateServices.Strict : _state.Guard;
+        get => _state.Guard!.IsReplicatedGrain;
+        init => _state.Guard = StateServices.GuardOf(_state.Guard!.Cluster, isReplicatedGrain: value);
     }
 
     /// <inheritdoc/>

@@ -33,7 +33,7 @@ public sealed class InMemoryReplicationGroup : IReplicationGroup, IDeclaringGrou
         timeProvider ??= TimeProvider.System;
         _services = configureSerializer is null ? StateServices.Shared : StateServices.Create(configureSerializer);
         _group = new(name, _services.GetRequiredService<OperationRunner>(), timeProvider);
-        _collections = new(name, _ => _group, holder: null, _services) { Time = timeProvider, Guard = StateServices.Ordinary(_group) };
+        _collections = new(name, _ => _group, holder: null, _services) { Time = timeProvider, Guard = StateServices.GuardOf(_group) };
     }
 
     /// <inheritdoc/>
@@ -45,8 +45,8 @@ public sealed class InMemoryReplicationGroup : IReplicationGroup, IDeclaringGrou
     /// </summary>
     public bool StrictGrains
     {
-        get => _collections.Guard == StateServices.Strict;
-        init => _collections.Guard = value ? StateServices.Strict : _collections.Guard;
+        get => _collections.Guard!.IsReplicatedGrain;
+        init => _collections.Guard = StateServices.GuardOf(_collections.Guard!.Cluster, isReplicatedGrain: value);
     }
 
     /// <summary>

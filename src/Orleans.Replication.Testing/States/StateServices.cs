@@ -17,13 +17,10 @@ internal static class StateServices
     /// <summary>The services with Orleans' generated serializers. Shared, because finding these takes long.</summary>
     public static IServiceProvider Shared => Default.Value;
 
-    /// <summary>Checks writes as a silo with the option <c>StrictGrains</c> does for a replicated grain.</summary>
-    public static WriteGuard Strict { get; } =
-        new(new(isStrict: true, NullLogger.Instance), isReplicatedGrain: true, declarations: null);
-
-    /// <summary>Checks writes as a silo does for any other caller.</summary>
-    public static WriteGuard Ordinary(InMemoryGroup group) =>
-        new(new(isStrict: true, NullLogger.Instance), isReplicatedGrain: false, declarations: null) { Cluster = group };
+    /// <summary>Checks writes as a silo does.</summary>
+    /// <param name="cluster">The group in memory.</param>
+    public static WriteGuard GuardOf(object cluster, bool isReplicatedGrain = false) =>
+        new(new(isStrict: true, NullLogger.Instance), isReplicatedGrain, declarations: null) { Cluster = cluster };
 
     public static IServiceProvider Create(Action<ISerializerBuilder>? configure)
     {

@@ -189,6 +189,33 @@ public sealed class WriteAfterReadTests
     }
 
     [Fact]
+    public async Task The_last_items_of_a_long_enumeration_are_guarded()
+    {
+        foreach (var some in Enumerable.Range(0, 8_200).Chunk(1_000))
+            await _items.SetManyAsync(some.Select(number => KeyValuePair.Create($"{number:D4}", 1)));
+        await _items.EnumerateAsync().ToListAsync();
+        await AsOtherAsync(async () => await _items.SetAsync("8000", 500));
+
+        await Assert.ThrowsAsync<VersionMismatchException>(async () => await _items.SetAsync("8000", 2));
+    }
+
+    [Fact]
+    public async Task A_replicated_grain_does_not_undo_a_change_of_an_item_that_its_helper_method_has_read()
+    {
+        var items = new InMemoryReplicationGroup { StrictGrains = true }.GetDictionary<string, int>("items");
+        using var request = new Activity("Microsoft.AspNetCore.Hosting.HttpRequestIn").Start();
+        var before = await ReadAsync();
+        await AsOtherAsync(async () => await items.SetAsync("a", 500));
+
+        await Assert.ThrowsAsync<VersionMismatchException>(async () => await items.SetAsync("a", before + 1));
+        await items.SetAsync("a", await ReadAsync() + 1);
+
+        Assert.Equal(501, await ReadAsync());
+
+        async Task<int> ReadAsync() => (await items.TryGetValueAsync("a"))?.Value ?? 0;
+    }
+
+    [Fact]
     public async Task An_item_may_expire_after_its_read_but_nobody_else_may_remove_it()
     {
         var clock = new FakeTimeProvider();

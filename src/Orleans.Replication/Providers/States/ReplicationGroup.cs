@@ -265,9 +265,11 @@ internal sealed class TransactionEncoder(string group, IServiceProvider services
         });
     }
 
-    /// <summary>A write is an edit if a condition names the version of its state or item.</summary>
+    /// <summary>A write is an edit if the application itself has named the version of its state or item.</summary>
     public StateOrigin OriginOf(byte[] key) =>
-        _conditions.Exists(condition => condition.Version > 0 && condition.Key.Span.SequenceEqual(key)) ? StateOrigin.Edit : StateOrigin.Unknown;
+        _conditions.Take(_required.Count).Any(condition => condition.Version > 0 && condition.Key.Span.SequenceEqual(key))
+            ? StateOrigin.Edit
+            : StateOrigin.Unknown;
 
     /// <summary>Lets the last step get its final body just before the commit.</summary>
     public void KeepInLastStep(StepKeeper keep) => (_keepers ??= []).Add((_steps.Count - 1, keep));

@@ -19,7 +19,7 @@ internal sealed class ReadVersions(object cluster, string group, byte[] key)
     /// <summary>The key of the only item of a state.</summary>
     public static readonly byte[] Whole = [];
 
-    /// <summary>A caller that has read this many states and items forgets them, except for its last reads.</summary>
+    /// <summary>A caller remembers at least this many of the states and items that it has read last, and at most twice as many.</summary>
     private const int MaxRemembered = 4_096;
 
     private const int MaxRecent = 8;
@@ -82,9 +82,7 @@ internal sealed class ReadVersions(object cluster, string group, byte[] key)
                     read.Latest = version;
             }
 
-            if (caller.Versions.Count == MaxRemembered)
-                caller.Versions.Clear();
-            caller.Versions[subject] = version;
+            caller.Remember(subject, version);
         }
     }
 
@@ -113,7 +111,7 @@ internal sealed class ReadVersions(object cluster, string group, byte[] key)
                 return origin.OfValue;
             if (reads is [var last, ..])
                 return last.Latest;
-            return caller.Versions.TryGetValue(subject, out var seen) ? seen : null;
+            return caller.Versions.TryGetValue(subject, out var known) ? known.Seen : null;
         }
     }
 
@@ -158,8 +156,8 @@ internal sealed class ReadVersions(object cluster, string group, byte[] key)
 
             foreach (var subject in item is null ? caller.Versions.Keys.Where(IsChanged).ToArray() : [changed])
             {
-                if (caller.Versions.TryGetValue(subject, out var seen))
-                    caller.Versions[subject] = change(seen);
+                if (caller.Versions.TryGetValue(subject, out var known))
+                    caller.Versions[subject] = known with { Seen = change(known.Seen) };
             }
         }
 
@@ -185,7 +183,19 @@ internal sealed class ReadVersions(object cluster, string group, byte[] key)
     /// <summary>Has the reads of all its methods, also of those that have returned. Its lock also guards each <see cref="Read"/>.</summary>
     private sealed class Caller
     {
-        public Dictionary<Subject, SeenVersion> Versions => field ??= [];
+        private long _reads;
+
+        /// <summary>Each version, with the number of the read that has last returned it.</summary>
+        public Dictionary<Subject, (SeenVersion Seen, long Read)> Versions => field ??= [];
+
+        public void Remember(Subject subject, SeenVersion version)
+        {
+            Versions[subject] = (version, ++_reads);
+            if (Versions.Count < 2 * MaxRemembered)
+                return;
+            foreach (var oldest in Versions.OrderBy(one => one.Value.Read).Take(MaxRemembered).ToList())
+                Versions.Remove(oldest.Key);
+        }
     }
 
     private sealed class Read

@@ -20,8 +20,9 @@ internal sealed class WriteGuard(Strictness strictness, bool isReplicatedGrain, 
     /// <summary>Identifies the data that the caller's references name. Default: the silo or client.</summary>
     public object Cluster { get; init; } = strictness;
 
-    /// <summary>Returns null for a replicated grain. Its writes without a condition are refused instead.</summary>
-    public ReadVersions? VersionsOf(string group, byte[] key) => isReplicatedGrain ? null : new(Cluster, group, key);
+    public bool IsReplicatedGrain => isReplicatedGrain;
+
+    public ReadVersions VersionsOf(string group, byte[] key) => new(Cluster, group, key);
 
     /// <summary>Call it before each write through a reference that the application has made.</summary>
     /// <param name="facet">The interface with which a grain class would declare it.</param>

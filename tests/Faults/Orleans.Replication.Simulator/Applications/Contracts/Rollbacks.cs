@@ -68,6 +68,14 @@ internal static class Rollbacks
 
         var refusal = await it.Deployment.TryCallAsync(services => Handle(services).OverwriteAsync(new()).AsTask());
         sim.Require(refusal?.Message.Contains("Plain.Credit' was replaced", StringComparison.Ordinal) == true, $"A new object: {refusal}");
+
+        // A read does not show that the new object is an edit, although the transaction then expects that version.
+        refusal = await it.Deployment.TryCallAsync(async services =>
+        {
+            await Handle(services).ReadAsync();
+            await services.GetRequiredService<IReplicationGroup>().TransactAsync(new GroupTransaction().Write(StateOf<Plain>(), new()));
+        });
+        sim.Require(refusal?.Message.Contains("Plain.Credit' was replaced", StringComparison.Ordinal) == true, $"After a read: {refusal}");
         await it.Deployment.CallAsync(async services =>
         {
             var state = Handle(services);
