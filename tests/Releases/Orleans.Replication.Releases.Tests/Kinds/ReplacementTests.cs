@@ -34,13 +34,13 @@ public sealed class ReplacementTests(KindsSilo shared) : IClassFixture<KindsSilo
         var import = _silo.SucceedAsync("import", file, "--overwrite");
         while (!import.IsCompleted)
         {
-            await items.SetAsync(-1, "-");
+            await items.OverwriteAsync(-1, "-");
             var seen = Assert.Single((await ReadAllAsync()).Items.Where(item => item.Key >= 0).CountBy(item => item.Value[0]));
             Assert.Equal(seen.Key == 'a' ? count : count + 1, seen.Value);
         }
 
         await import;
-        var (last, copy) = (await items.SetAsync(-1, "a"), page.Items.ToDictionary(item => item.Key));
+        var (last, copy) = (await items.OverwriteAsync(-1, "a"), page.Items.ToDictionary(item => item.Key));
         await foreach (var change in items.WatchAsync(page.Version))
         {
             if (change.Kind != StateChangeKind.Written)
@@ -108,7 +108,7 @@ public sealed class ReplacementTests(KindsSilo shared) : IClassFixture<KindsSilo
         await new StateSample().AddAsync(silo, "large", "1");
         var items = await FillAsync(silo, "large", 5000, "a");
         var file = await silo.ExportAsync("large");
-        await Task.WhenAll(items.SetAsync(-1, "b").AsTask(), new StateSample().AddAsync(silo, "large", "2"));
+        await Task.WhenAll(items.OverwriteAsync(-1, "b").AsTask(), new StateSample().AddAsync(silo, "large", "2"));
         await FillAsync(silo, "deleted", 5000, "a");
         reserve = 1L << 60;
         await silo.RestartAsync();

@@ -83,8 +83,8 @@ public sealed class ReplicatedSubscriberTests(ReplicatedSubscriberTests.Cluster 
         await using var plain = new WithoutStreams();
         await plain.InitializeAsync();
 
-        // Both silos also have the filter of grain storage.
-        Assert.Equal((3, 1), (CountFilters(cluster), CountFilters(plain)));
+        // Both silos also have the filters of grain storage and of replicated states.
+        Assert.Equal((4, 2), (CountFilters(cluster), CountFilters(plain)));
 
         static int CountFilters(TestSilos silos)
         {
