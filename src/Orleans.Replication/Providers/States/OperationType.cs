@@ -47,6 +47,7 @@ internal abstract class OperationType
         object operation, ref OpenState state, in OperationContext context, ReadOnlySpan<byte> key, FieldWriter answer);
 
     /// <summary>Rejects the first operation on a state if its result lacks an <see cref="SkippedValues{TState}">initial value</see>.</summary>
+    /// <param name="state">The state to store. If it is null, only the answer of the operation counts.</param>
     /// <param name="copy">Returns a new copy of the operation.</param>
     public abstract void CheckCreated(object? state, Func<object> copy, in OperationContext context);
 
@@ -111,7 +112,12 @@ internal sealed class OperationType<TState, TResult>(
         if (skipped?.Exist != true)
             return;
         var apart = context with { Scope = new() };
-        skipped.CheckOperation((TState)state!, other => ((IReplicatedOperation<TState, TResult>)copy()).Apply(other, apart).State);
+        if (state is null)
+            skipped.CheckAnswer(other => Repeat(other).Result);
+        else
+            skipped.CheckOperation((TState)state, other => Repeat(other).State);
+
+        OperationResult<TState, TResult> Repeat(TState other) => ((IReplicatedOperation<TState, TResult>)copy()).Apply(other, apart);
     }
 
     /// <inheritdoc/>

@@ -209,6 +209,7 @@ internal sealed class KeptMembers
             throw _lineage.Rules.Refuse(
                 $"The object with '{member}' was replaced, and nothing shows whether a new object is a changed copy of it. "
                 + "To keep the value, change the object that was read; in a replicated dictionary, do that in an operation. "
+                + "A new root keeps its own values if the write has an expectedVersion. "
                 + "To end the value, remove the object or clear the state in one write, and add the new object in the next.");
         }
 

@@ -37,6 +37,9 @@ internal sealed class ObjectMatcher
     /// <summary>The former objects that are paired only because of their content.</summary>
     private readonly HashSet<RecordNode> _pairedByContent = [];
 
+    /// <summary>The new objects with two possible predecessors. No later rule pairs them.</summary>
+    private readonly HashSet<RecordNode> _ambiguous = [];
+
     /// <summary>A former and a new object have the same value here if one stands where the other stood.</summary>
     private readonly Dictionary<RecordNode, object> _places = [];
 
@@ -47,15 +50,18 @@ internal sealed class ObjectMatcher
         _findFormer = findFormer;
         Former = formerState.FindObjects();
         Objects = state.FindObjects();
-
-        // In a cycle, a digest depends on where its computation begins.
-        _ = (formerState.Digest, state.Digest, formerState.TextDigest, state.TextDigest);
         foreach (var node in Objects)
         {
             if (node.Value is not null && findFormer(node.Value) is { } same)
                 Pair(node, same);
         }
 
+        // Most saves only change or remove objects.
+        if (!Objects.Exists(IsNew))
+            return;
+
+        // In a cycle, a digest depends on where its computation begins.
+        _ = (formerState.Digest, state.Digest, formerState.TextDigest, state.TextDigest);
         if (IsNew(state) && state.Class == formerState.Class && IsEditedRoot(state, formerState))
             Pair(state, formerState);
         PairByParts();
@@ -105,6 +111,8 @@ internal sealed class ObjectMatcher
 
     private void Pair(RecordNode node, RecordNode former)
     {
+        if (_ambiguous.Contains(node))
+            return;
         _predecessors[node] = former;
         _succeeded.Add(former);
     }
@@ -146,7 +154,9 @@ internal sealed class ObjectMatcher
     /// <param name="former">What the predecessor of the owner had there.</param>
     private void VisitPlace(RecordNode node, RecordNode? former, bool isOnlyReplacement)
     {
-        if (former is not null && node.Class is not null && node.Class == former.Class && !DistrustContent(node, former) && IsNew(node))
+        if (former is not null && node.Class is not null && node.Class == former.Class)
+            DistrustContent(node, former);
+        if (former is not null && IsNew(node) && node.Class == former.Class)
         {
             _places[node] = former;
             _places[former] = former;
@@ -154,25 +164,29 @@ internal sealed class ObjectMatcher
             // After "Done.Add(Current); Current = new()", the values have gone with their object. Only a copy gets them too.
             var isReplaced = HasLeft(former) || former.Uses > 1;
             var isEqual = node.Digest == former.Digest && (isReplaced || node.Digest != 0);
-            if (isEqual || _originals.GetValueOrDefault(node) == former || (isReplaced && isOnlyReplacement && node.OnlyAdjusts(former)))
+            if (isEqual || _originals.GetValueOrDefault(node) == former || (isReplaced && isOnlyReplacement && LooksLikeCopy(node, former)))
                 Pair(node, former);
         }
 
         Visit(node, former);
     }
 
+    /// <summary>For the only replacement in a place. The binary format shares equal texts, so other objects may have the part too.</summary>
+    private static bool LooksLikeCopy(RecordNode node, RecordNode former) =>
+        node.OnlyAdjusts(former) || (node.Class!.IsChangedByCopy && node.HasDecodedPartOf(former));
+
     /// <summary>
     /// Undoes a pair by content if the object may as well be an adjusted copy of the one in whose place it stands. For example, the
     /// stocks 5 and 4 of two articles become 4 and 3.
     /// </summary>
-    private bool DistrustContent(RecordNode node, RecordNode inPlace)
+    private void DistrustContent(RecordNode node, RecordNode inPlace)
     {
         if (_predecessors.GetValueOrDefault(node) is not { } equal || equal == inPlace || !_pairedByContent.Contains(equal)
             || !(HasLeft(inPlace) || _pairedByContent.Contains(inPlace)) || !node.OnlyAdjusts(inPlace))
-            return false;
+            return;
         _predecessors.Remove(node);
         _succeeded.Remove(equal);
-        return true;
+        _ambiguous.Add(node);
     }
 
     /// <param name="inPlace">A collection has nothing to inherit. So its items are compared with those that were in its place.</param>
@@ -212,11 +226,18 @@ internal sealed class ObjectMatcher
 
     private void VisitItems(List<RecordNode> items, List<RecordNode> former)
     {
-        // One number says too little about where an item has come from.
+        // Equal items in another order are a sorted list, unless each is only one number.
+        var isSorted = !items.Exists(IsNew) && !former.Exists(HasLeft);
         foreach (var (item, inPlace) in items.Count == former.Count ? items.Zip(former) : [])
         {
-            if (item.Class is not null && item.Class == inPlace.Class && item.SetMembers.Count() == 1)
+            if (item.Class is not null && item.Class == inPlace.Class && (!isSorted || item.SetMembers.Count() == 1))
                 DistrustContent(item, inPlace);
+        }
+
+        if (items.TrueForAll(_predecessors.ContainsKey))
+        {
+            items.ForEach(item => Visit(item, inPlace: null));
+            return;
         }
 
         PairEqualItems(items, former);
@@ -293,7 +314,7 @@ internal sealed class ObjectMatcher
         var owners = left.SelectMany(item => item.SetValues, (item, value) => (item, value)).ToLookup(one => one.value, one => one.item);
         foreach (var (item, inPlace) in places)
         {
-            if (!IsNew(item) || !HasLeft(inPlace) || item.Class != inPlace.Class || !item.OnlyAdjusts(inPlace))
+            if (!IsNew(item) || !HasLeft(inPlace) || item.Class != inPlace.Class || !(isOnly ? LooksLikeCopy(item, inPlace) : item.OnlyAdjusts(inPlace)))
                 continue;
             var hasOwnTexts = item.TextDigest != 0 && texts[item.TextDigest] == 1;
             if (isOnly || (hasOwnTexts && !item.SetValues.Any(value => owners[value].Count() == 1 && owners[value].First() != inPlace)))

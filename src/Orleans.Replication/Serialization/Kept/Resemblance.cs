@@ -28,6 +28,9 @@ internal static class Resemblance
             where part.Type is not null
             select (member.Key, part);
 
+        public bool HasDecodedPartOf(RecordNode former) =>
+            former.SetMembers.Any(one => one.Node.IsDecoded && ReferenceEquals(one.Node.Value, node.NodeOf(one)?.Value));
+
         public bool Resets(RecordNode former) => former.SetMembers.Any(one => !IsSet(node.NodeOf(one)));
 
         public bool Changes(BoundMember former) => (node.NodeOf(former)?.Digest ?? 0) != former.Node.Digest;

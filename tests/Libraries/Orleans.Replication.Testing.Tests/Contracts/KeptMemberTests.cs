@@ -121,6 +121,30 @@ public sealed class KeptMemberTests(RunningBuilds builds) : IClassFixture<Runnin
 
     [Theory]
     [MemberData(nameof(Formats))]
+    public async Task An_item_that_becomes_equal_to_its_neighbour_does_not_take_its_value(string format)
+    {
+        var stored = new After { Ranks = [new(1, 7, 10), new(2, 7, 20), new(3, 7, 30)] };
+
+        await Assert.ThrowsAsync<ArgumentException>(
+            () => SaveAsync(format, stored, order => order.Ranks = order.Ranks.ConvertAll(one => one with { Rank = one.Rank + 1 })));
+        var order = await builds.ReplaceAsync<After, Before>(format, stored, HistoryOf(format), order => order.Ranks.Reverse());
+        Assert.Equal([30, 20, 10], order.Ranks.Select(one => one.Prize));
+    }
+
+    [Theory]
+    [MemberData(nameof(Formats))]
+    public async Task A_copy_in_its_place_keeps_its_value_also_if_other_items_share_its_text(string format)
+    {
+        var text = new string("shared");
+        var stored = new After { Entries = [new(text, 1, 10), new(text, 2, 20)] };
+
+        var order = await SaveAsync(format, stored, order => order.Entries = order.Entries.SetItem(1, order.Entries[1] with { Amount = 0 }));
+
+        Assert.Equal([10, 20], order.Entries.Select(one => one.Fee));
+    }
+
+    [Theory]
+    [MemberData(nameof(Formats))]
     public async Task A_write_of_other_objects_finds_a_move_and_a_swap_by_the_content(string format)
     {
         var order = await ReplaceAsync(order =>

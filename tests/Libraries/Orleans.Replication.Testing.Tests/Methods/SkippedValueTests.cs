@@ -45,6 +45,14 @@ public sealed class SkippedValueTests
     }
 
     [Fact]
+    public async Task An_operation_that_changes_nothing_is_rejected_if_its_answer_would_be_wrong()
+    {
+        var error = await Assert.ThrowsAsync<OperationRejectedException>(async () => await StateOf<Plan>().ApplyAsync(one => one.HasRoom()));
+
+        Assert.Contains("initial value", error.Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task Without_a_usable_constructor_the_result_must_have_each_value()
     {
         var club = StateOf<Club>();
@@ -65,6 +73,8 @@ public sealed class SkippedValueTests
         [Id(1)] public int Users { get; set; }
 
         [Operation] public void Join() => Users++;
+
+        [Operation] public bool HasRoom() => Users < Seats;
 
         [Operation] public bool IsOpen() => Tenant is not null;
 

@@ -85,7 +85,7 @@ internal sealed record IndexPart(IndexHeader? Header, List<byte[]> Positions, st
             null => _stored is null ? NotCreated(group) : $"Group '{group}' has another index with this name.",
             { Phase: IndexPhase.Ready } when _hasOtherSelector =>
                 $"Group '{group}' has the keys of another selector than this silo declares. Finish the rollout.",
-            { Phase: IndexPhase.Ready } => _skipReason is null ? null : $"It has skipped a state. {_skipReason}",
+            { Phase: IndexPhase.Ready } => _skipReason is null or RepairMark.OfSelector ? _skipReason : $"It has skipped a state. {_skipReason}",
             { Phase: IndexPhase.Building } header => $"It is being built: group '{group}' has read {header.Done} records. Retry later.",
             _ => $"Group '{group}' erases it, for a rebuild or after a rollback. It returns if all silos declare it.",
         };

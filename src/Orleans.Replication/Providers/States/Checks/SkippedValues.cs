@@ -42,6 +42,26 @@ internal sealed class SkippedValues<TState>(StateSerializer<TState> states, IOpt
         Check(result, expected);
     }
 
+    /// <summary>Checks an operation that has left the state missing. It may have refused something because a limit was 0.</summary>
+    /// <param name="repeat">Runs the operation on a state, and returns its result for the caller.</param>
+    /// <exception cref="OperationRejectedException">That result is wrong.</exception>
+    public void CheckAnswer<TResult>(Func<TState, TResult> repeat)
+    {
+        try
+        {
+            if (!IsNumber(typeof(TResult)) || TryCreateComplete() is not TState complete
+                || EqualityComparer<TResult>.Default.Equals(repeat(states.CreateInitial()), repeat(complete)))
+                return;
+        }
+        catch (Exception)
+        {
+            // Nothing shows that the answer is wrong.
+            return;
+        }
+
+        throw Rejection(Fields[0], "and the operation would give a wrong answer");
+    }
+
     /// <summary>Runs the first update on the caller's scheduler, and checks its result.</summary>
     /// <exception cref="OperationRejectedException">The result must not be stored.</exception>
     public async Task<TState> UpdateAsync(TState initial, Func<TState, Task<TState>> update)
@@ -80,21 +100,28 @@ internal sealed class SkippedValues<TState>(StateSerializer<TState> states, IOpt
     {
         if (result is null || Array.Find(Fields, skipped => IsWrong(skipped, result, expected)) is not { } wrong)
             return;
-        throw new OperationRejectedException(
-            $"The state does not exist yet, and the constructor of {typeof(TState)} has a required parameter. So '{MemberNames.Plain(wrong.Name)}' "
-            + "has not got its initial value, and would be stored wrongly. Nothing was written. Give each parameter a default, add a "
-            + "constructor without parameters, or write the state before its first change.");
+        throw Rejection(wrong, "and would be stored wrongly");
     }
 
-    /// <summary>Other values than numbers are not compared, because a change may create an id or read a clock.</summary>
+    private static OperationRejectedException Rejection(FieldInfo skipped, string effect) => new(
+        $"The state does not exist yet, and the constructor of {typeof(TState)} has a required parameter. So '{MemberNames.Plain(skipped.Name)}' "
+        + $"has not got its initial value, {effect}. Nothing was written. Give each parameter a default, add a "
+        + "constructor without parameters, or write the state before its first change.");
+
     private static bool IsWrong(FieldInfo skipped, object result, object? expected)
     {
         if (expected is null)
             return Lacks(skipped, result);
-        var type = Nullable.GetUnderlyingType(skipped.FieldType) ?? skipped.FieldType;
-        return type.IsPrimitive || type.IsEnum || type == typeof(decimal)
+        return IsNumber(skipped.FieldType)
             ? !Equals(skipped.GetValue(result), skipped.GetValue(expected))
             : Lacks(skipped, result) && !Lacks(skipped, expected);
+    }
+
+    /// <summary>Other values than numbers are not compared, because a change may create an id or read a clock.</summary>
+    private static bool IsNumber(Type declared)
+    {
+        var type = Nullable.GetUnderlyingType(declared) ?? declared;
+        return type.IsPrimitive || type.IsEnum || type == typeof(decimal);
     }
 
     private static bool Lacks(FieldInfo member, object state) => Equals(member.GetValue(state), DefaultOf(member.FieldType));
