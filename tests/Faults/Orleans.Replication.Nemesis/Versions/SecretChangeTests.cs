@@ -51,6 +51,7 @@ public sealed class SecretChangeTests : IDisposable
     {
         var (name, ports) = ($"silo{index}", _ports[index]);
         settings["Orleans__Replication__Discovery"] = $"127.0.0.1:{_ports[names][3]}";
+        settings["Orleans__Replication__RequireExistingCluster"] = $"{index > 0}";
         string[] arguments =
         [
             "--data", Path.Combine(_folder, name), "--silo-port", $"{ports[0]}", "--gateway-port", $"{ports[1]}", "--http", $"{ports[2]}",
