@@ -114,7 +114,7 @@ public sealed class MoveTests
 
         await moving;
         await Wait.UntilAsync("the watches have followed", () => Task.FromResult(seen.All(last => last == total)));
-        await states[0].WriteAsync(new() { Total = -1 }, null, Cancelled);
+        await states[0].OverwriteAsync(new() { Total = -1 }, Cancelled);
         foreach (var changes in await Task.WhenAll(watches))
         {
             Assert.Equal(total, changes[^1].Value.Total);
