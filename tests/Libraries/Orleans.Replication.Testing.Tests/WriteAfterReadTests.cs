@@ -259,6 +259,9 @@ public sealed class WriteAfterReadTests
 
         await grain.Reset(reads: false);
         Assert.Equal(0, await grain.Read());
+
+        await grain.ResetBetweenOwnDeposits();
+        Assert.Equal(20, await grain.Read());
     }
 
     /// <summary>Runs code without the context of the test.</summary>
@@ -294,6 +297,9 @@ public interface ITillGrain : IGrainWithStringKey
     /// <summary>Writes 0, after another caller has deposited 500.</summary>
     Task Reset(bool reads);
 
+    /// <summary>Starts 20 deposits of 1, a write of 0, and 20 more deposits, without waiting in between.</summary>
+    Task ResetBetweenOwnDeposits();
+
     Task<int> Read();
 }
 
@@ -305,6 +311,13 @@ public sealed class TillGrain([ReplicatedState("till")] IReplicatedState<Till> t
             await Read();
         await WriteAfterReadTests.AsOtherAsync(async () => await till.ApplyAsync(one => one.Add(500)));
         await till.WriteAsync(new());
+    }
+
+    public async Task ResetBetweenOwnDeposits()
+    {
+        await till.ReadAsync();
+        await Task.WhenAll(Enumerable.Range(0, 41).Select(
+            Task (step) => step == 20 ? till.WriteAsync(new()).AsTask() : till.ApplyAsync(one => one.Add(1)).AsTask()));
     }
 
     public async Task<int> Read() => (await till.ReadAsync()).Cents;

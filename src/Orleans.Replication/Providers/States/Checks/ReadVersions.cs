@@ -97,7 +97,26 @@ internal sealed class ReadVersions(object cluster, string group, byte[] key)
     /// <param name="item">Null for all items.</param>
     public void NoteCommand(byte[]? item, long version) => Change(item, seen => seen.After(version));
 
-    /// <summary>Returns null if this caller has not read the item.</summary>
+    /// <summary>
+    /// Notes that an operation or a clear of a state is under way, until the result is disposed. A write behind it cannot know the
+    /// version to expect, so it has no condition, and keeps its place.
+    /// </summary>
+    /// <returns>Null if this caller has not read the state.</returns>
+    public IDisposable? BeginCommand()
+    {
+        if (FindFlow() is not var (caller, _))
+            return null;
+        var subject = SubjectOf(Whole);
+        lock (caller)
+        {
+            if (!caller.Versions.ContainsKey(subject))
+                return null;
+            caller.Running[subject] = caller.Running.GetValueOrDefault(subject) + 1;
+            return new RunningCommand(caller, subject);
+        }
+    }
+
+    /// <summary>Returns null if this caller has not read the item, or if its own command is about to change it.</summary>
     /// <param name="value">The object to write. If a recent read has returned it, that read counts, and not a later one.</param>
     public SeenVersion? Find(byte[] item, object? value)
     {
@@ -106,6 +125,8 @@ internal sealed class ReadVersions(object cluster, string group, byte[] key)
         var subject = SubjectOf(item);
         lock (caller)
         {
+            if (caller.Running.ContainsKey(subject))
+                return null;
             var reads = Array.FindAll(recent, read => !read.IsOutdated && read.Subject == subject);
             if (value is not null && Array.Find(reads, read => ReferenceEquals(read.Value, value)) is { } origin)
                 return origin.OfValue;
@@ -188,6 +209,9 @@ internal sealed class ReadVersions(object cluster, string group, byte[] key)
         /// <summary>Each version, with the number of the read that has last returned it.</summary>
         public Dictionary<Subject, (SeenVersion Seen, long Read)> Versions => field ??= [];
 
+        /// <summary>The number of its commands that are under way, for each state that has one.</summary>
+        public Dictionary<Subject, int> Running => field ??= [];
+
         public void Remember(Subject subject, SeenVersion version)
         {
             Versions[subject] = (version, ++_reads);
@@ -195,6 +219,18 @@ internal sealed class ReadVersions(object cluster, string group, byte[] key)
                 return;
             foreach (var oldest in Versions.OrderBy(one => one.Value.Read).Take(MaxRemembered).ToList())
                 Versions.Remove(oldest.Key);
+        }
+    }
+
+    private sealed class RunningCommand(Caller caller, Subject subject) : IDisposable
+    {
+        public void Dispose()
+        {
+            lock (caller)
+            {
+                if (--caller.Running[subject] == 0)
+                    caller.Running.Remove(subject);
+            }
         }
     }
 
