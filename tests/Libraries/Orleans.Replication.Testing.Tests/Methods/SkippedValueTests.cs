@@ -53,6 +53,12 @@ public sealed class SkippedValueTests
     }
 
     [Fact]
+    public async Task An_answer_that_differs_in_each_run_is_not_taken_for_a_wrong_one()
+    {
+        Assert.InRange(await StateOf<Plan>().ApplyAsync(one => one.Draw()), 0, long.MaxValue);
+    }
+
+    [Fact]
     public async Task Without_a_usable_constructor_the_result_must_have_each_value()
     {
         var club = StateOf<Club>();
@@ -75,6 +81,8 @@ public sealed class SkippedValueTests
         [Operation] public void Join() => Users++;
 
         [Operation] public bool HasRoom() => Users < Seats;
+
+        [Operation] public long Draw() => Random.Shared.NextInt64(Users, long.MaxValue);
 
         [Operation] public bool IsOpen() => Tenant is not null;
 

@@ -49,8 +49,12 @@ internal sealed class SkippedValues<TState>(StateSerializer<TState> states, IOpt
     {
         try
         {
-            if (!IsNumber(typeof(TResult)) || TryCreateComplete() is not TState complete
-                || EqualityComparer<TResult>.Default.Equals(repeat(states.CreateInitial()), repeat(complete)))
+            if (!IsNumber(typeof(TResult)) || TryCreateComplete() is not TState complete)
+                return;
+
+            // An answer that differs from itself, such as a random number, shows nothing.
+            var answer = repeat(states.CreateInitial());
+            if (Equals(answer, repeat(complete)) || !Equals(answer, repeat(states.CreateInitial())))
                 return;
         }
         catch (Exception)
