@@ -31,7 +31,8 @@ internal sealed class SetDownload(AdminClient first, AdminRequest request) : IAs
         foreach (var shard in shards)
             fetched.Add(await FetchAsync(cluster, shard, SetBackup.FileOf(unfinished, shard.Name), cancellationToken).ConfigureAwait(false));
         var checksums = shards.ConvertAll(shard => SetBackup.ChecksumOf(SetBackup.FileOf(unfinished, shard.Name)));
-        new SetBackup(SetBackup.FormatVersion, set, shards.Count, Math.Clamp(shards.Max(shard => shard.Silos.Count), 1, 5), checksums).Write(unfinished);
+        new SetBackup(SetBackup.FormatVersion, set, shards.Count, Math.Clamp(shards.Max(shard => shard.Silos.Count), 1, 5), checksums)
+            .Write(unfinished);
         DurableFile.RenameFolder(unfinished, folder);
         return fetched;
     }

@@ -30,7 +30,8 @@ public sealed class RefusedWriteTests(RefusedWriteTests.Silos silos) : IClassFix
 
         Assert.Null(Array.Find(errors, error => error is not (null or DuplicateKeyException)));
         Assert.Equal(names.Select(name => name == Taken && !isOneWay), errors.Select(error => error is not null));
-        await Eventually.HoldsAsync(async _ => (await _squad.Names()).Length >= 150, "all good calls have run", TestContext.Current.CancellationToken);
+        await Eventually.HoldsAsync(
+            async _ => (await _squad.Names()).Length >= 150, "all good calls have run", TestContext.Current.CancellationToken);
         Assert.Equal(names.Where(name => name != Taken).Order(), (await _squad.Names()).Order());
     }
 
@@ -78,7 +79,9 @@ public sealed class RefusedWriteTests(RefusedWriteTests.Silos silos) : IClassFix
         {
             var builder = new InProcessTestClusterBuilder(2).AddRaftReplication();
             builder.Options.ConfigureFileLogging = false;
-            var byName = new StateIndex<List<string>, string>("names", "squad", "names", names => names.Find(name => name == Taken)) { Unique = true };
+            var byName = new StateIndex<List<string>, string>(
+                "names", "squad", "names", names => names.Find(name => name == Taken))
+            { Unique = true };
             return builder.ConfigureSilo((_, silo) => silo.AddRaftGrainStorageAsDefault().AddStateIndex(byName)).Build();
         }
     }

@@ -55,7 +55,8 @@ internal sealed class ViewCode
 
     private string Compute(Type grain, Type view)
     {
-        Add([view, .. MethodsOf(view).Where(method => method.Name == "Apply"), .. MethodsOf(grain).Where(method => method.Name == "TransitionState")]);
+        Add([view, .. MethodsOf(view).Where(method => method.Name == "Apply")]);
+        Add(MethodsOf(grain).Where(method => method.Name == "TransitionState"));
         while (_open.TryDequeue(out var member))
         {
             try
@@ -111,7 +112,8 @@ internal sealed class ViewCode
 
     private string Describe(MethodBase method)
     {
-        Add([.. method.GetParameters().Select(parameter => parameter.ParameterType), method.GetCustomAttribute<StateMachineAttribute>()?.StateMachineType]);
+        Add(method.GetParameters().Select(parameter => parameter.ParameterType));
+        Add([method.GetCustomAttribute<StateMachineAttribute>()?.StateMachineType]);
         if (method.IsVirtual)
         {
             var owner = method.DeclaringType!;

@@ -314,7 +314,8 @@ internal sealed class ObjectMatcher
         var owners = left.SelectMany(item => item.SetValues, (item, value) => (item, value)).ToLookup(one => one.value, one => one.item);
         foreach (var (item, inPlace) in places)
         {
-            if (!IsNew(item) || !HasLeft(inPlace) || item.Class != inPlace.Class || !(isOnly ? LooksLikeCopy(item, inPlace) : item.OnlyAdjusts(inPlace)))
+            if (!IsNew(item) || !HasLeft(inPlace) || item.Class != inPlace.Class
+                || !(isOnly ? LooksLikeCopy(item, inPlace) : item.OnlyAdjusts(inPlace)))
                 continue;
             var hasOwnTexts = item.TextDigest != 0 && texts[item.TextDigest] == 1;
             if (isOnly || (hasOwnTexts && !item.SetValues.Any(value => owners[value].Count() == 1 && owners[value].First() != inPlace)))

@@ -51,7 +51,8 @@ public sealed class ScratchSpaceTests : IDisposable
 
         using var creator = WindowsIdentity.GetCurrent();
         HashSet<string> users = [];
-        foreach (AuthorizationRule rule in data.CreateSubdirectory("groups").GetAccessControl().GetAccessRules(true, true, typeof(SecurityIdentifier)))
+        var inherited = data.CreateSubdirectory("groups").GetAccessControl();
+        foreach (AuthorizationRule rule in inherited.GetAccessRules(true, true, typeof(SecurityIdentifier)))
             users.Add(rule.IdentityReference.Value);
         Assert.Equal([creator.User!.Value, new SecurityIdentifier(WellKnownSidType.BuiltinAdministratorsSid, null).Value], users);
         Assert.False(data.Parent!.GetAccessControl().AreAccessRulesProtected);

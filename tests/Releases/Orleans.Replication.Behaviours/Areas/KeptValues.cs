@@ -8,7 +8,8 @@ public static class KeptValues
     [Behaviour]
     public static async Task AfterAnEdit(Facts facts)
     {
-        await using var cluster = await Cluster.StartAsync(silo => silo.AddRaftGrainStorage("bookings", options => options.UseBinarySerializer = true));
+        await using var cluster = await Cluster.StartAsync(
+            silo => silo.AddRaftGrainStorage("bookings", options => options.UseBinarySerializer = true));
         var storage = cluster.Silos[0].GetRequiredKeyedService<IGrainStorage>("bookings");
 
         await NoteAsync("in place", all => all[7].Guest = "anna");

@@ -87,7 +87,8 @@ internal static class Rollbacks
         await it.RunAsync<WithCredit>();
         await it.RequireCreditsAsync(500, 500, 500, 500, 500);
 
-        static IReplicatedState<Plain> Handle(IServiceProvider services) => services.GetRequiredService<IReplicationGroup>().GetState(StateOf<Plain>());
+        static IReplicatedState<Plain> Handle(IServiceProvider services) =>
+            services.GetRequiredService<IReplicationGroup>().GetState(StateOf<Plain>());
     }
 
     [Scenario]

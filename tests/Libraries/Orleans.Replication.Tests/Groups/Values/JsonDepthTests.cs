@@ -52,7 +52,8 @@ public sealed class JsonDepthTests
 
     private static JsonGrainStorageSerializer Plain() => new(new(Options.Create(new OrleansJsonSerializerOptions())));
 
-    private static IGrainStorageSerializer Contracts() => JsonContracts.AddTo(Plain(), new(NullLoggerFactory.Instance), new(NullLoggerFactory.Instance));
+    private static IGrainStorageSerializer Contracts() =>
+        JsonContracts.AddTo(Plain(), new(NullLoggerFactory.Instance), new(NullLoggerFactory.Instance));
 
     private static Link? Chain(int levels, string text) => levels == 0 ? null : new(text, Chain(levels - 1, text));
 

@@ -51,7 +51,8 @@ public sealed class OperationFailureTests : IAsyncLifetime
         await Assert.ThrowsAsync<ArgumentException>(async () => await nest.ApplyAsync(new AnswerDeep(1, deep), Cancelled));
         await Assert.ThrowsAsync<OperationRejectedException>(async () => await nest.ApplyAsync(new AnswerDeep(1_000), Cancelled));
         await Assert.ThrowsAsync<ArgumentException>(async () => await Group.TransactAsync(new GroupTransaction().Write(_nest, deep), Cancelled));
-        await Assert.ThrowsAsync<ArgumentException>(async () => await Group.TransactAsync(new GroupTransaction().Apply(_nest, new AnswerDeep(1, deep), out _), Cancelled));
+        await Assert.ThrowsAsync<ArgumentException>(
+            async () => await Group.TransactAsync(new GroupTransaction().Apply(_nest, new AnswerDeep(1, deep), out _), Cancelled));
         var transaction = new GroupTransaction().Apply(_basket, new Add(1)).Apply(_nest, new Deepen(1_000));
         Assert.Equal(_nest.Grain, (await Assert.ThrowsAsync<TransactionRejectedException>(async () => await Group.TransactAsync(transaction, Cancelled))).Grain);
 
