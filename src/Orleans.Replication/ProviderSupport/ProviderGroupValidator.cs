@@ -99,9 +99,8 @@ internal static class ProviderOptions
         services.AddTransient<IPostConfigureOptions<TOptions>, DefaultStorageProviderSerializerOptionsConfigurator<TOptions>>();
         InternalParts.AddTo(services);
         services.TryAddSingleton<JsonAdvice>();
-        JsonRise.AddTo(services);
-        services.AddOptions<TOptions>(name).PostConfigure<InternalParts, JsonAdvice, JsonForms>((options, parts, advice, forms) =>
-            options.GrainStorageSerializer = JsonContracts.AddTo(options.GrainStorageSerializer, parts, advice, forms));
+        services.AddOptions<TOptions>(name).PostConfigure<InternalParts, JsonAdvice>((options, parts, advice) =>
+            options.GrainStorageSerializer = JsonContracts.AddTo(options.GrainStorageSerializer, parts, advice));
         services.TryAddKeyedSingleton(DataNames.Of(dataKind, name), (provider, _) =>
         {
             var serializer = provider.GetRequiredService<IOptionsMonitor<TOptions>>().Get(name).GrainStorageSerializer;
@@ -111,10 +110,7 @@ internal static class ProviderOptions
                 provider.GetRequiredService<WriteChecks>(),
                 provider.GetRequiredService<RenamedTypes>(),
                 usesStreams: dataKind == DataNames.Storage,
-                StorageSerializers.FindJson(provider.GetRequiredService<InternalParts>(), serializer))
-            {
-                Forms = provider.GetRequiredService<JsonForms>(),
-            };
+                StorageSerializers.FindJson(provider.GetRequiredService<InternalParts>(), serializer));
         });
     }
 

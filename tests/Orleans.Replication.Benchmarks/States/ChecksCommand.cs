@@ -1,12 +1,10 @@
 using System.CommandLine;
 using System.Text.Json;
-using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Orleans.Replication.Benchmarks.Load;
 using Orleans.Replication.Benchmarks.Silos;
 using Orleans.Replication.Benchmarks.Storage;
 using Orleans.Replication.Groups.Catalog;
-using Orleans.Replication.Serialization.Json;
 using Orleans.Replication.Serialization.Values;
 
 namespace Orleans.Replication.Benchmarks.States;
@@ -30,13 +28,11 @@ internal sealed class ChecksCommand : Command
             from lines in (int[])[20, 300]
             let values = ProviderValues.Of(host.Services, DataNames.Storage, format)
             let order = new Order { Changed = DateTime.UtcNow, Lines = [.. Enumerable.Range(0, lines).Select(CreateLine)] }
-            select (Format: format, Values: values, Order: order, FormerBytes: Write(values, order).Length)).ToList();
-        host.Services.GetRequiredService<JsonForms>().Rise();
+            select (Format: format, Values: values, Order: order)).ToList();
         var rows = orders.ConvertAll(one => new
         {
             format = one.Format,
             lines = one.Order.Lines.Count,
-            bytesAtVersion8 = one.FormerBytes,
             bytes = Write(one.Values, one.Order).Length,
             microseconds = Measure(one.Values, one.Order),
         });

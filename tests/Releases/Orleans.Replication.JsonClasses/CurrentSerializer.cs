@@ -2,7 +2,6 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Serialization.Contracts;
-using Orleans.Replication.Serialization.Json;
 using Orleans.Replication.Serialization.Values;
 using Orleans.Serialization.Configuration;
 using Orleans.Storage;
@@ -12,24 +11,14 @@ namespace Orleans.Replication.JsonClasses;
 /// <summary>The serializer of this checkout. The other serializers of this program do not use the product.</summary>
 internal static class CurrentSerializer
 {
-    /// <summary>False to write the forms before cluster version 9.</summary>
-    public static bool HasRisen { get; set; } = true;
-
-    public static void AddTo(ISiloBuilder silo)
-    {
-        var forms = new JsonForms();
-        if (HasRisen)
-            forms.Rise();
-        silo.Services.AddSingleton(forms);
-        silo.AddRaftGrainStorage("json");
-    }
+    public static void AddTo(ISiloBuilder silo) => silo.AddRaftGrainStorage("json");
 
     public static IGrainStorageSerializer From(IServiceProvider services) =>
         services.GetRequiredService<IOptionsMonitor<RaftGrainStorageOptions>>().Get("json").GrainStorageSerializer;
 
     /// <summary>A member that is listed as computed may be read from cluster version 9 on.</summary>
     public static MemberContract AsRead(TypeContract owner, MemberContract member) =>
-        owner.IdMembers.Find(one => HasRisen && one.Name == member.Name) ?? member;
+        owner.IdMembers.Find(one => one.Name == member.Name) ?? member;
 
     /// <summary>Returns the contract of a state with this serializer.</summary>
     public static ContractSet Describe(IServiceProvider services, Type state)

@@ -11,12 +11,11 @@ var show = new Option<ushort?>("--show") { Description = "Prints the source, rec
 var stored = new Option<string>("--stored") { Description = "A file with the results of the earlier releases." };
 var rewrite = new Option<bool>("--rewrite") { Description = "Runs the earlier releases, and writes the file of --stored." };
 var keep = new Option<string>("--keep") { Description = "A folder that keeps compiled classes and outcomes for later runs." };
-var beforeRise = new Option<bool>("--before-rise") { Description = "Writes the forms before cluster version 9." };
 var job = new Option<string>("--job") { Hidden = true };
 var jobFolder = new Option<string>("--job-folder") { Hidden = true };
 var command = new RootCommand("Generates state classes, and checks that what a release reads rightly from JSON stays right.")
 {
-    seed, count, show, stored, rewrite, keep, beforeRise, job, jobFolder,
+    seed, count, show, stored, rewrite, keep, job, jobFolder,
 };
 command.Validators.Add(given =>
 {
@@ -30,7 +29,6 @@ return await command.Parse(args).InvokeAsync();
 
 async Task<int> RunAsync(ParseResult given)
 {
-    CurrentSerializer.HasRisen = !given.GetValue(beforeRise);
     var classes = given.GetValue(show) is { } number
         ? StateClass.Generate(given.GetValue(seed), number + 1)[^1..]
         : StateClass.Generate(given.GetValue(seed), given.GetValue(count));

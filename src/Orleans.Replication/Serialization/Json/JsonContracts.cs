@@ -28,18 +28,16 @@ internal sealed class JsonContracts : DefaultContractResolver
     private readonly JsonSerializerSettings _given;
     private readonly JsonInternals _internals;
     private readonly JsonAdvice _advice;
-    private readonly JsonForms? _forms;
     private readonly Form _former;
     private readonly Form _whole;
     private readonly KnownTypeNames? _typeNames;
     private Tuple<Delegate, IContractResolver?>? _defaults;
 
-    private JsonContracts(JsonSerializerSettings given, JsonInternals internals, JsonAdvice advice, JsonForms? forms)
+    private JsonContracts(JsonSerializerSettings given, JsonInternals internals, JsonAdvice advice)
     {
         _given = given;
         _internals = internals;
         _advice = advice;
-        _forms = forms;
         if (given.SerializationBinder is OrleansJsonSerializationBinder binder && binder.GetType() == typeof(OrleansJsonSerializationBinder))
             _typeNames = new(binder);
         _former = CreateForm(new(given));
@@ -47,7 +45,7 @@ internal sealed class JsonContracts : DefaultContractResolver
     }
 
     /// <summary>The contracts that may have written a record. Most records do not show which of them it was.</summary>
-    public IContractResolver[] Writers => StoresAll ? [_whole.Writing, _former.Writing] : [_former.Writing];
+    public IContractResolver[] Writers => [_whole.Writing, _former.Writing];
 
     /// <summary>The application's handler of errors. A serializer does not show it.</summary>
     public EventHandler<Newtonsoft.Json.Serialization.ErrorEventArgs>? ErrorHandler =>
@@ -55,16 +53,12 @@ internal sealed class JsonContracts : DefaultContractResolver
 
     public Func<IReferenceResolver?>? ReferenceProvider => _given.ReferenceResolverProvider;
 
-    private bool StoresAll => _forms is { StoresAll: true };
-
     private IContractResolver? Own => OwnOf(_given) ?? FindDefault();
 
     /// <summary>Returns a copy of Orleans' JSON serializer with these contracts. Returns any other one as it is.</summary>
-    /// <param name="forms">Null to write only the forms before cluster version 9.</param>
-    public static IGrainStorageSerializer AddTo(
-        IGrainStorageSerializer serializer, InternalParts parts, JsonAdvice advice, JsonForms? forms = null)
+    public static IGrainStorageSerializer AddTo(IGrainStorageSerializer serializer, InternalParts parts, JsonAdvice advice)
     {
-        if (StorageSerializers.FindJson(parts, serializer) is not { } given || Create(given, parts, advice, forms) is not { } contracts)
+        if (StorageSerializers.FindJson(parts, serializer) is not { } given || Create(given, parts, advice) is not { } contracts)
             return serializer;
 
         // The list is shared, because an application may add a converter after the start.
@@ -74,10 +68,10 @@ internal sealed class JsonContracts : DefaultContractResolver
     }
 
     /// <returns>Null if the settings have a resolver already.</returns>
-    public static JsonContracts? Create(JsonSerializerSettings given, InternalParts parts, JsonAdvice advice, JsonForms? forms)
+    public static JsonContracts? Create(JsonSerializerSettings given, InternalParts parts, JsonAdvice advice)
     {
         if ((given.ContractResolver ?? JsonConvert.DefaultSettings?.Invoke()?.ContractResolver) is not { } own)
-            return new(given, new(parts), advice, forms);
+            return new(given, new(parts), advice);
         if (own is not JsonContracts && given.DefaultValueHandling == DefaultValueHandling.Ignore)
             advice.OwnResolver(own.GetType());
         return null;
@@ -126,7 +120,7 @@ internal sealed class JsonContracts : DefaultContractResolver
         return true;
     }
 
-    public override JsonContract ResolveContract(Type type) => (Own ?? (StoresAll ? _whole : _former).Writing).ResolveContract(type);
+    public override JsonContract ResolveContract(Type type) => (Own ?? _whole.Writing).ResolveContract(type);
 
     public JsonReading Read(JsonRecord record)
     {

@@ -20,7 +20,7 @@ internal sealed class JsonProbe(JsonSerializerSettings given, DefaultContractRes
 
     public JsonSerializerSettings Given => given;
 
-    /// <summary>True for the forms of cluster version 9 (<see cref="JsonForms"/>).</summary>
+    /// <summary>True for the forms of cluster version 9 (docs/reference/formats.md). Earlier forms are only read.</summary>
     public bool StoresAll { get; init; }
 
     public bool WritesIds => given.PreserveReferencesHandling.HasFlag(PreserveReferencesHandling.Objects);

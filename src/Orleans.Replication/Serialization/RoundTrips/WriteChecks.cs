@@ -1,5 +1,3 @@
-using System.Collections.Concurrent;
-using System.Reflection;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Logging;
@@ -12,11 +10,8 @@ namespace Orleans.Replication.Serialization.RoundTrips;
 
 /// <summary>What all kinds of data in a process share to check their writes. Thread-safe.</summary>
 /// <param name="isOn">See <see cref="RaftReplicationOptions.DecodeEveryWrite"/>.</param>
-internal sealed partial class WriteChecks(bool isOn, ICodecProvider codecs, TimeProvider time, ILogger logger)
+internal sealed class WriteChecks(bool isOn, ICodecProvider codecs, TimeProvider time, ILogger logger)
 {
-    /// <summary>It grows only with the members of the program.</summary>
-    private readonly ConcurrentDictionary<(Type Class, MemberInfo? Member), bool> _logged = [];
-
     public bool IsOn => isOn;
 
     public RoundTripCheck Binary { get; } = new(new BinaryFormat(codecs));
@@ -33,18 +28,6 @@ internal sealed partial class WriteChecks(bool isOn, ICodecProvider codecs, Time
 
     /// <summary>Compares a binary value with its decoded copy. Returns null if they are equal, or if the checks are off.</summary>
     public ValueDifference? CompareBinary(object? value, object? copy) => isOn ? Binary.Compare(value, copy) : null;
-
-    /// <summary>Logs once a difference that the cluster's next version avoids.</summary>
-    public void Tolerate(Type @class, ValueDifference difference)
-    {
-        if (_logged.TryAdd((@class, difference.Member), true))
-            LogTolerated(@class, difference.Member?.Name ?? @class.Name);
-    }
-
-    [LoggerMessage(Level = LogLevel.Warning, Message =
-        "A {Class} was stored in the form that older silos read, so '{Member}' does not come back as it was. After the rise of "
-        + "the cluster version, such a value is stored whole.")]
-    private partial void LogTolerated(Type @class, string member);
 }
 
 /// <summary>The refusals of a value that its serializer writes, but does not give back.</summary>

@@ -51,12 +51,6 @@ internal sealed class ProviderValues(
     /// <summary>The settings of Orleans' JSON serializer; null for another serializer.</summary>
     public JsonSerializerSettings? JsonSettings => json;
 
-    /// <summary>Null outside a silo.</summary>
-    public JsonForms? Forms { get; init; }
-
-    /// <summary>True for JSON before cluster version 9. Ask before a value is encoded, because the version can rise meanwhile.</summary>
-    public bool WritesFormerForm => json is not null && Forms is { StoresAll: false };
-
     private ReadBack ReadBack => field ??= new(_codec, binary, json, checks, renamed);
 
     /// <summary>Returns the object of a provider that this silo has.</summary>
@@ -65,7 +59,7 @@ internal sealed class ProviderValues(
         services.GetRequiredKeyedService<ProviderValues>(DataNames.Of(kind, name));
 
     /// <summary>Returns a copy that finds former names elsewhere. A rehearsal needs it, because it has no cluster.</summary>
-    public ProviderValues With(RenamedTypes other) => new(serializer, binary, checks, other, usesStreams, json) { Forms = Forms };
+    public ProviderValues With(RenamedTypes other) => new(serializer, binary, checks, other, usesStreams, json);
 
     /// <summary>Returns the bytes to store. Decodes them first, unless the value is proven to come back.</summary>
     public ReadOnlyMemory<byte> Write<T>(T value, string kind, (GrainId Grain, string Name) state = default)
@@ -92,9 +86,8 @@ internal sealed class ProviderValues(
         if (binary is not null && IsOrleansBinary && renamed is not null)
             return WriteWithTypes(value, kind, header.Span, state);
 
-        var isFormerForm = WritesFormerForm;
         var record = await _codec.EncodeAsync(value, kind, header, cancellationToken).ConfigureAwait(false);
-        var written = record with { Bytes = record.Bytes[header.Length..], IsFormerForm = isFormerForm };
+        var written = record with { Bytes = record.Bytes[header.Length..] };
         await ReadBack.CheckAsync(value, written, kind, cancellationToken).ConfigureAwait(false);
         return AddTypes<T>(record.Bytes, header.Length, state);
     }
@@ -199,7 +192,6 @@ internal sealed class ProviderValues(
     private WrittenValue Encode<T>(T value, string kind)
     {
         Invariant.Holds(!usesStreams, "A write must be checked in the way in which its grain reads.");
-        var isFormerForm = WritesFormerForm;
-        return _codec.Encode(value, kind) with { IsFormerForm = isFormerForm };
+        return _codec.Encode(value, kind);
     }
 }

@@ -52,7 +52,7 @@ internal sealed class ReadBack(
             return;
         }
 
-        RequireSame(value, copy, written, kind);
+        RequireSame(value, copy, kind);
     }
 
     /// <summary>Like <see cref="Check"/>, but always decodes. Returns the value that a reader gets.</summary>
@@ -70,15 +70,12 @@ internal sealed class ReadBack(
         }
 
         if (IsDoubtful(value, written))
-            RequireSame(value, copy, written, kind);
+            RequireSame(value, copy, kind);
         WatchFields(value, written);
         return copy;
     }
 
     private static string SubjectOf<T>(T value, string kind) => $"{kind} ({WriteChecks.ClassOf(value)})";
-
-    private ArgumentException Unreadable<T>(T value, string kind, Exception error) =>
-        RefusedWrite.Unreadable(SubjectOf(value, kind), error, json is null ? "" : RefusedWrite.JsonCauses);
 
     private bool IsDoubtful<T>(T value, WrittenValue written) =>
         written.IsSuspect || (checks is { IsOn: true } && RoundTrips?.IsProven(value, written.Bytes.Length) != true);
@@ -89,29 +86,10 @@ internal sealed class ReadBack(
             checks?.Lost.Watch(WriteChecks.ClassOf(value), value, written.Bytes, binary.SessionPool);
     }
 
-    private void RequireSame<T>(T value, T? copy, WrittenValue written, string kind)
+    private void RequireSame<T>(T value, T? copy, string kind)
     {
-        if (checks is not { IsOn: true } || RoundTrips?.Compare(value, copy) is not { } difference)
-            return;
-
-        // What no form keeps is refused before the rise too, while the team can still go back to the former release.
-        if ((written.IsFormerForm ? FindAfterRise(value, kind) : difference) is { } lasting)
-            throw RefusedWrite.Changed(SubjectOf(value, kind), lasting);
-        checks.Tolerate(WriteChecks.ClassOf(value), difference);
-    }
-
-    /// <summary>Returns the difference that a value would have in the forms of cluster version 9; null if it would come back.</summary>
-    private ValueDifference? FindAfterRise<T>(T value, string kind)
-    {
-        var bytes = JsonForms.Try(() => codec.Encode(value, kind).Bytes);
-        try
-        {
-            return RoundTrips!.Compare(value, JsonWatch.Check(() => codec.Decode<T>(bytes)));
-        }
-        catch (Exception error) when (error is not OutOfMemoryException)
-        {
-            throw Unreadable(value, kind, error);
-        }
+        if (checks is { IsOn: true } && RoundTrips?.Compare(value, copy) is { } difference)
+            throw RefusedWrite.Changed(SubjectOf(value, kind), difference);
     }
 
     /// <summary>
@@ -121,6 +99,6 @@ internal sealed class ReadBack(
     private void RefuseUnreadable<T>(T value, WrittenValue written, string kind, Exception error)
     {
         if (error is not JsonSerializationException || written.IsSuspect || renamed?.HasFormerName(written.Bytes.Span) != true)
-            throw Unreadable(value, kind, error);
+            throw RefusedWrite.Unreadable(SubjectOf(value, kind), error, json is null ? "" : RefusedWrite.JsonCauses);
     }
 }

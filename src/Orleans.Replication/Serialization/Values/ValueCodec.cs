@@ -11,11 +11,7 @@ namespace Orleans.Replication.Serialization.Values;
 
 /// <summary>A serialized value.</summary>
 /// <param name="IsSuspect">True if there is a reason to think that it cannot be read. It must then be decoded.</param>
-internal readonly record struct WrittenValue(ReadOnlyMemory<byte> Bytes, bool IsSuspect)
-{
-    /// <summary>True if it may be JSON in the form before cluster version 9, which keeps less than the present one.</summary>
-    public bool IsFormerForm { get; init; }
-}
+internal readonly record struct WrittenValue(ReadOnlyMemory<byte> Bytes, bool IsSuspect);
 
 /// <summary>Calls the serializer of a provider, for <see cref="ProviderValues"/>. Thread-safe.</summary>
 /// <param name="binary">The serializer inside Orleans' binary one; null for others.</param>

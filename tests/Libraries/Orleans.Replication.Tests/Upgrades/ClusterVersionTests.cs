@@ -7,15 +7,12 @@ using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Hosting;
 using Orleans.Replication.Groups.Access;
-using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.Messages;
 using Orleans.Replication.Providers.Storage;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Model;
-using Orleans.Replication.Serialization.Values;
 using Orleans.Replication.Tests.Grains;
 using Orleans.Replication.Tests.Groups.Access;
-using Orleans.Replication.Tests.Groups.Values;
 using Orleans.Replication.Tests.Providers.Clustering;
 using Orleans.Replication.Tests.Silos;
 using Orleans.Runtime;
@@ -73,25 +70,6 @@ public sealed class ClusterVersionTests
         await using var late = CreateWithoutReplica(cluster, Old);
         var refusal = await Assert.ThrowsAnyAsync<Exception>(() => late.StartAsync(Cancelled));
         Assert.Contains($"the cluster has risen to version {New}", refusal.ToString(), StringComparison.Ordinal);
-    }
-
-    [Fact]
-    [Trait("Takes", "medium")]
-    public async Task Json_gets_its_new_forms_with_the_rise()
-    {
-        await using var cluster = await SiloCluster.CreateAsync(1, silo => Configure(silo.AddRaftGrainStorage("json")));
-        await UpgradeAsync(cluster);
-        var values = ProviderValues.Of(cluster.Services(0), DataNames.Storage, "json");
-        var restricted = JsonFormsTests.Member.Restricted();
-
-        var before = values.BytesOf(restricted);
-        Assert.True(values.WritesFormerForm);
-        await RaiseAsync(cluster);
-        var after = values.BytesOf(restricted);
-
-        Assert.False(values.WritesFormerForm);
-        Assert.Equal(["read", "post"], (await values.ReadAsync<JsonFormsTests.Member>(before, default, Cancelled))!.Rights);
-        Assert.Equal(["read"], (await values.ReadAsync<JsonFormsTests.Member>(after, default, Cancelled))!.Rights);
     }
 
     [Theory]

@@ -16,9 +16,6 @@ internal static class RoundTripReport
         Compared,
         Refused,
 
-        /// <summary>Acknowledged before cluster version 9, with a warning, and read with another value.</summary>
-        Tolerated,
-
         /// <summary>Acknowledged and read with another value, or refused although it is proven.</summary>
         Wrong,
     }
@@ -62,6 +59,6 @@ internal static class RoundTripReport
 
         if (check.Compare(value, values.ReadAsync<T>(record).AsTask().Result) is null)
             return isProven ? Result.Proven : Result.Compared;
-        return values.WritesFormerForm && !isProven ? Result.Tolerated : Result.Wrong;
+        return Result.Wrong;
     }
 }

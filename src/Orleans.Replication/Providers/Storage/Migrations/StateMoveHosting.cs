@@ -42,10 +42,8 @@ public static partial class RaftReplicationExtensions
         // The target must keep what this provider keeps. Otherwise, their states would never be equal.
         builder.Services.Replace(ServiceDescriptor.Singleton(
             services => new JsonAdvice(services.GetRequiredService<ILoggerFactory>()) { IsMovingOut = true }));
-        JsonRise.AddTo(builder.Services);
-        builder.Services.AddOptions<OrleansJsonSerializerOptions>().PostConfigure<InternalParts, JsonAdvice, JsonForms>(
-            (json, parts, advice, forms) =>
-                json.JsonSerializerSettings.ContractResolver ??= JsonContracts.Create(json.JsonSerializerSettings, parts, advice, forms));
+        builder.Services.AddOptions<OrleansJsonSerializerOptions>().PostConfigure<InternalParts, JsonAdvice>((json, parts, advice) =>
+            json.JsonSerializerSettings.ContractResolver ??= JsonContracts.Create(json.JsonSerializerSettings, parts, advice));
         return builder;
     }
 }

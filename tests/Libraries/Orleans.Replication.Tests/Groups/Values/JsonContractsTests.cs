@@ -87,7 +87,8 @@ public sealed class JsonContractsTests : IDisposable
     {
         var plain = new Plain { Link = new(null, default), Names = { "a" }, Lines = null! };
 
-        Assert.Equal(_stock.Serialize(plain).ToString(), Ours.Serialize(plain).ToString());
+        Assert.Equal($"{_stock.Serialize(plain)}", $"{Ours.SerializeFormer(plain)}");
+        Assert.Equal($"{_stock.Serialize(plain)}"[..^1] + ""","$exact":true}""", $"{Ours.Serialize(plain)}");
         Assert.True(ReadBack(plain) is { Lines: [] } read && read.Names.Contains("A"));
         Assert.Empty(_log);
     }

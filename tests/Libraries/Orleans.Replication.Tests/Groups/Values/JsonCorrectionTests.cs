@@ -43,7 +43,7 @@ public sealed class JsonCorrectionTests : IDisposable
     [Fact]
     public void An_object_that_JSON_cannot_create_is_skipped_with_a_warning()
     {
-        Assert.Empty(Read<Account>(_ofOptions.Serialize(new Account().Rank())).Top);
+        Assert.Empty(Read<Account>(_ofOptions.SerializeFormer(new Account().Rank())).Top);
         Assert.Single(_log.Of(LogLevel.Warning, "Account.Top is not read"));
     }
 
@@ -68,7 +68,7 @@ public sealed class JsonCorrectionTests : IDisposable
     [Fact]
     public void A_list_that_its_getter_creates_is_read_without_a_warning()
     {
-        Assert.Equal([1], Read<Basket>(_ofOptions.Serialize(new Basket { Lines = { 1 } })).Lines);
+        Assert.Equal([1], Read<Basket>(_ofOptions.SerializeFormer(new Basket { Lines = { 1 } })).Lines);
         Assert.Empty(_log);
     }
 
@@ -89,7 +89,7 @@ public sealed class JsonCorrectionTests : IDisposable
 
     [Fact]
     public void A_getter_of_the_values_above_a_dictionary_does_not_hide_them() =>
-        Assert.Equal([new(5)], Read<Prices>(_ofOptions.Serialize(new Prices { ByDay = { [1] = new(5) } })).All);
+        Assert.Equal([new(5)], Read<Prices>(_ofOptions.SerializeFormer(new Prices { ByDay = { [1] = new(5) } })).All);
 
     [Fact]
     public void A_former_name_reaches_an_object_that_starts_shared() =>

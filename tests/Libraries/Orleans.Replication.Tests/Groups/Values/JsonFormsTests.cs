@@ -27,9 +27,7 @@ public sealed class JsonFormsTests : IDisposable
 
     private JsonGrainStorageSerializer Stock => field ??= new(new(Options.Create(_options)));
 
-    private IGrainStorageSerializer Before => field ??= JsonContracts.AddTo(Stock, new(_loggers), new(_loggers), new());
-
-    private IGrainStorageSerializer Ours => field ??= Risen(new(_loggers));
+    private IGrainStorageSerializer Ours => field ??= Create(new(_loggers));
 
     public void Dispose()
     {
@@ -94,22 +92,14 @@ public sealed class JsonFormsTests : IDisposable
     public void An_earlier_record_reads_as_before()
     {
         var account = Account.Used();
-        var record = Before.Serialize(account);
+        var record = Ours.SerializeFormer(account);
 
         var read = Ours.Deserialize<Account>(record)!;
 
         Assert.NotEqual(account.Key, read.Key);
         Assert.Equal(0, read.Points);
-        Assert.Equal(["read", "post"], Ours.Deserialize<Member>(Before.Serialize(Member.Restricted()))!.Rights);
-        Assert.Equal([1, 2], Ours.Deserialize<Stack<int>>(Before.Serialize(new Stack<int>([1, 2])))!);
-    }
-
-    [Fact]
-    public void Before_the_rise_a_record_has_none_of_the_new_forms()
-    {
-        object[] values = [Account.Used(), Member.Restricted(), new Choices(), new Stack<int>([1, 2])];
-
-        Assert.All(values, value => Assert.DoesNotMatch(@"\$exact|_cents|Notify|\[1,2]", Before.Serialize(value).ToString()));
+        Assert.Equal(["read", "post"], Ours.Deserialize<Member>(Ours.SerializeFormer(Member.Restricted()))!.Rights);
+        Assert.Equal([1, 2], Ours.Deserialize<Stack<int>>(Ours.SerializeFormer(new Stack<int>([1, 2])))!);
     }
 
     [Fact]
@@ -183,7 +173,7 @@ public sealed class JsonFormsTests : IDisposable
     [Fact]
     public void A_migration_out_names_what_the_reader_of_Orleans_would_lose()
     {
-        var moving = Risen(new(_loggers) { IsMovingOut = true });
+        var moving = Create(new(_loggers) { IsMovingOut = true });
 
         object[] values = [Account.Used(), Member.Restricted(), new Editor(), new LaterChoices { Plan = null! }, new Choices()];
         Array.ForEach(values, value => moving.Serialize(value));
@@ -207,12 +197,7 @@ public sealed class JsonFormsTests : IDisposable
         Assert.DoesNotContain(ExactMark.Name, ValueTree.Of(good).Names);
     }
 
-    private IGrainStorageSerializer Risen(JsonAdvice advice)
-    {
-        var forms = new JsonForms();
-        forms.Rise();
-        return JsonContracts.AddTo(Stock, new(_loggers), advice, forms);
-    }
+    private IGrainStorageSerializer Create(JsonAdvice advice) => JsonContracts.AddTo(Stock, new(_loggers), advice);
 
     private T ReadBack<T>(T value) => Ours.Deserialize<T>(Ours.Serialize(value))!;
 

@@ -184,13 +184,10 @@ public sealed partial class RoundTripTests : IDisposable
     }
 
     [Fact]
-    public async Task Before_the_rise_only_a_difference_that_the_new_forms_avoid_is_stored()
+    public async Task A_stack_is_stored_but_a_member_that_no_form_keeps_is_refused()
     {
         var stack = new Box<Stack<int>>(new([1, 2]));
 
-        Assert.Equal([1, 2], (await WriteAsync(Services, Json, stack)).Value);
-        await AssertRefusedAsync(Json, new Stamped(), "Stamped.Created");
-        Services.GetRequiredService<JsonForms>().Rise();
         Assert.Equal([2, 1], (await WriteAsync(Services, Json, stack)).Value);
         await AssertRefusedAsync(Json, new Stamped(), "Stamped.Created");
     }
@@ -198,7 +195,6 @@ public sealed partial class RoundTripTests : IDisposable
     [Fact]
     public void A_marked_record_can_be_imported_as_a_binary_value()
     {
-        Services.GetRequiredService<JsonForms>().Rise();
         var values = ValuesOf(Services, Json);
         var record = values.BytesOf(new Address { Street = null });
         var binary = new ObjectJson(values.JsonSettings!);
