@@ -27,6 +27,8 @@ public sealed class Builds : IDisposable
         .AddRaftGrainStorage(Binary, options => options.UseBinarySerializer = true)
         .AddRaftGrainStorage(Json)).Build();
 
+    public IServiceProvider Services => _host.Services;
+
     /// <summary>Reads JSON as a grain does, without the names that a cluster has recorded.</summary>
     internal ProviderValues OfflineJson => field ??= ValuesOf(Json).With(new RenamedTypes(_host.Services) { IsOffline = true });
 
