@@ -9,9 +9,9 @@ namespace Orleans.Replication.Cli;
 internal sealed class ChangesCommand : DataCommand
 {
     private const string Text = $$"""
-        Prints the changes of a feed as JSON Lines: a plain row for each state, and "{{StateRows.DeletedName}}":true for a deletion.
+        Prints the changes of a feed as JSON Lines: a plain row for each state, and "{{RowFormat.DeletedName}}":true for a deletion.
 
-        A line with "{{StateRows.CursorName}}" follows each page. A line with "{{StateRows.StartsOverName}}" means: forget all earlier rows.
+        A line with "{{RowFormat.CursorName}}" follows each page. A line with "{{RowFormat.StartsOverName}}" means: forget all earlier rows.
         """;
 
     private readonly Argument<string> _name = new("NAME") { Description = "The feed, as 'status' names it." };
@@ -69,8 +69,8 @@ internal sealed class ChangesCommand : DataCommand
         var page = reply.Changes;
         if (request.Waits && rows.Length == 0 && !page.StartsOver)
             return (page, "");
-        var first = page.StartsOver ? $"{{\"{StateRows.StartsOverName}\":true}}\n" : "";
-        var last = $"{{\"{StateRows.CursorName}\":\"{page.Cursor}\"}}\n";
+        var first = page.StartsOver ? $"{{\"{RowFormat.StartsOverName}\":true}}\n" : "";
+        var last = $"{{\"{RowFormat.CursorName}\":\"{page.Cursor}\"}}\n";
         return (page, first + Encoding.UTF8.GetString(rows.GetBuffer(), 0, (int)rows.Length) + last);
     }
 }

@@ -143,7 +143,7 @@ internal sealed class MoveCommand : RemoteCommand
                 if (sinceAnswer.Elapsed >= client.Timeout)
                     throw new AdminException(
                         error.ExitCode,
-                        $"{error.Message} The move goes on. 'move {CatalogConflict.ForShell(name)}' shows it on any silo.", error);
+                        $"{error.Message} The move goes on. 'move {DataNames.ForShell(name)}' shows it on any silo.", error);
             }
         }
 

@@ -68,7 +68,7 @@ internal sealed class ShownValues : IDisposable
     {
         if (!line.Json.IsEmpty)
         {
-            var value = JsonNode.Parse(line.Json.Span, documentOptions: new() { MaxDepth = DataLine.Reading.MaxDepth });
+            var value = JsonNode.Parse(line.Json.Span, documentOptions: new() { MaxDepth = JsonLimits.Reading.MaxDepth });
             try
             {
                 Format(value);

@@ -25,7 +25,7 @@ internal static class TableView
         var columns = fetched.Rows.Columns;
         var selection = columns.Select(column => SelectionOf(column, table));
         if (hasKeyAlias && !columns.Any(column => SqlText.AreSame(column.Name, "key")))
-            selection = selection.Append($"{StateRows.KeyName} AS key");
+            selection = selection.Append($"{RowFormat.KeyName} AS key");
         var types = columns.Select(column => $"{SqlText.Literal(column.Name)}: {SqlText.Literal(SqlTypes.Read(column, table))}");
         var schema = $"memory.{SqlText.Name(name.Schema ?? "main")}";
         return string.Create(CultureInfo.InvariantCulture, $$"""

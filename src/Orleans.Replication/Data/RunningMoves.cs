@@ -49,7 +49,7 @@ internal sealed class RunningMoves(DataMap map, IServiceProvider? services)
             else if (map.Catalog.Find(DataNames.Of(DataNames.MoveOut, same.Key)) is { Name: var name })
             {
                 throw new RpcException(FailureKind.Rejected, $"This silo lacks the setting of '{name}', so the target would miss the change. "
-                    + $"Ask a silo that has it. If the move is over: orleans-replication catalog forget {CatalogConflict.ForShell(name)}");
+                    + $"Ask a silo that has it. If the move is over: orleans-replication catalog forget {DataNames.ForShell(name)}");
             }
 
             if (Find(DataNames.MoveIn, same.Key) is IMoveIn move)

@@ -19,9 +19,9 @@ using Orleans.Replication.Providers.States;
 using Orleans.Replication.Providers.States.Batches;
 using Orleans.Replication.Providers.States.Checks;
 using Orleans.Replication.Providers.States.Leased;
+using Orleans.Replication.Serialization;
 using Orleans.Replication.Serialization.Classes;
 using Orleans.Replication.Serialization.Kept;
-using Orleans.Replication.Serialization.RoundTrips;
 using Orleans.Replication.Serialization.Shapes;
 using Orleans.Replication.Serialization.States;
 using Orleans.Replication.Serialization.TypeNames;
@@ -46,7 +46,7 @@ internal static class StatesServiceCollectionExtensions
             var options = provider.GetRequiredService<IOptions<RaftReplicationOptions>>().Value;
             return new Strictness(options.StrictGrains, GrainsLog(provider)) { Permits = options.CatalogChanges };
         });
-        WriteChecks.AddTo(services);
+        services.AddWriteChecks();
         services.TryAddSingleton<TypeNameClient>();
         services.TryAddSingleton<INoteStore>(
             provider => ActivatorUtilities.CreateInstance<NoteStore>(provider, GrainsLog(provider)));

@@ -7,6 +7,7 @@ using Orleans.Replication.Groups.Access;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Internals;
 using Orleans.Replication.Model;
+using Orleans.Replication.Serialization;
 using Orleans.Replication.Serialization.Json;
 using Orleans.Replication.Serialization.RoundTrips;
 using Orleans.Replication.Serialization.TypeNames;
@@ -91,8 +92,8 @@ internal static class ProviderOptions
         where TOptions : class, ISerializerChoice, new()
     {
         services.AddProviderOptions(kind, name, configure, group, canShard: true);
-        RenamedTypes.AddTo(services);
-        WriteChecks.AddTo(services);
+        services.AddRenamedTypes();
+        services.AddWriteChecks();
         services.AddTransient<IConfigurationValidator>(provider =>
             new SerializerChoiceValidator($"{kind} '{name}'", provider.GetRequiredService<IOptionsMonitor<TOptions>>().Get(name)));
         services.AddTransient<IPostConfigureOptions<TOptions>, SerializerChoice<TOptions>>();

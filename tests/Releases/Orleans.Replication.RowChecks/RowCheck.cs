@@ -57,7 +57,7 @@ public sealed class RowCheck : IDisposable
         }
 
         var fault = comparison.FindInMembers(state, row)
-            ?? (row.TryGetProperty(StateRows.WholeName, out var whole) ? comparison.FindInMembers(state, whole) : null);
+            ?? (row.TryGetProperty(RowFormat.WholeName, out var whole) ? comparison.FindInMembers(state, whole) : null);
         _values += comparison.Values;
         _equal += fault is null ? 1 : 0;
         return fault;
@@ -78,7 +78,7 @@ public sealed class RowCheck : IDisposable
         var columns = rows.CreateColumns();
         var input = _folder.NewPath();
         await using (var file = File.Create(input))
-        await using (var writer = new Utf8JsonWriter(file, StateRows.WriterOptions))
+        await using (var writer = new Utf8JsonWriter(file, RowFormat.WriterOptions))
             rows.WriteRow(writer, Grain, state, columns);
         var name = $"t{++_tables}";
         var fetched = new FetchedTable(input, new() { Columns = { columns }, LongestRowBytes = new FileInfo(input).Length });

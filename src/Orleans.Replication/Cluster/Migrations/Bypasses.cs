@@ -78,7 +78,7 @@ internal static class Bypasses
         List(mark, progress, silos).FirstOrDefault() is { } first
             ? $"{first.Kind}, on {string.Join(", ", first.Examples)}. {Remedy} "
                 + "Keep both stores until then. If that class passes the calls of your grains on to the Raft provider: "
-                + $"orleans-replication stores accept {CatalogConflict.ForShell(mark.Name)} --at ADDRESS"
+                + $"orleans-replication stores accept {DataNames.ForShell(mark.Name)} --at ADDRESS"
             : null;
 
     private static string Describe(MoveMark mark, string other) =>

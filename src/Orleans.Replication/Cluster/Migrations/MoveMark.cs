@@ -41,7 +41,7 @@ internal sealed class MoveMark(DataRoutes routes, string name)
     /// <summary>Why a silo without the setting cannot serve all data of an unfinished move in.</summary>
     public string MissingSetting =>
         $"'{name}' has not copied all data yet, and this silo has no setting for the old store. Add the setting again. To give "
-        + $"the rest of the data up instead: orleans-replication catalog forget {CatalogConflict.ForShell(name)} --at ADDRESS";
+        + $"the rest of the data up instead: orleans-replication catalog forget {DataNames.ForShell(name)} --at ADDRESS";
 
     /// <summary>The providers with data of grains that have no move out.</summary>
     public IEnumerable<string> Staying => routes.View.Catalog.Entries.Select(entry => entry.Name).Where(provider =>

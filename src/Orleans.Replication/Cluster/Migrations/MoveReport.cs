@@ -31,7 +31,7 @@ internal static class MoveReport
     private static (StoreMovePhase Phase, string Summary) Judge(
         MoveMark mark, StoreProgress progress, MoveSilos silos, string? obstacle, bool isLast)
     {
-        var name = CatalogConflict.ForShell(mark.Name);
+        var name = DataNames.ForShell(mark.Name);
         var question = mark.IsUnchecked ? null : Question(mark, progress);
         if (Bypasses.Question(mark, progress, silos.All) is { } bypass)
             return (StoreMovePhase.NeedsAttention, bypass);
@@ -99,7 +99,7 @@ internal static class MoveReport
             + (all.TrueForAll(Acceptance.IsHeld) ? "Keep the old store until then"
                 : "Keep the old store until that is corrected. To go on as it is, which deletes nothing but lets grains without "
                     + "their row start empty")
-            + $": orleans-replication stores accept {CatalogConflict.ForShell(mark.Name)} --at ADDRESS"
+            + $": orleans-replication stores accept {DataNames.ForShell(mark.Name)} --at ADDRESS"
         : null;
 
     private static string Warning(MoveMark mark, StoreProgress progress) => !mark.IsUnchecked ? ""

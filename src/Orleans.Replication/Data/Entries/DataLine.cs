@@ -23,8 +23,6 @@ internal abstract record DataLine
     /// <summary>No group reaches this version. A counter that is raised to it is still far from an overflow.</summary>
     public const long MaxVersion = 1L << 62;
 
-    public static readonly JsonReaderOptions Reading = new() { MaxDepth = 1024 };
-
     /// <summary>Reads a line. The result shares its memory.</summary>
     /// <returns>Null for an empty line.</returns>
     /// <exception cref="FormatException">The line is invalid.</exception>

@@ -33,7 +33,7 @@ internal sealed class LineFields
     /// <exception cref="FormatException">The line is not an object, or repeats a field.</exception>
     public LineFields(ReadOnlyMemory<byte> line)
     {
-        var reader = new Utf8JsonReader(line.Span, DataLine.Reading);
+        var reader = new Utf8JsonReader(line.Span, JsonLimits.Reading);
         if (!reader.Read() || reader.TokenType != JsonTokenType.StartObject)
             throw new FormatException("It is not a JSON object. Write one object for each entry, or one array of them.");
         while (reader.Read() && reader.TokenType == JsonTokenType.PropertyName)
@@ -138,9 +138,9 @@ internal sealed class LineFields
         {
             reader.Skip();
         }
-        catch (JsonException error) when (reader.CurrentDepth >= DataLine.Reading.MaxDepth - 1)
+        catch (JsonException error) when (reader.CurrentDepth >= JsonLimits.Reading.MaxDepth - 1)
         {
-            throw new FormatException($"It is nested too deeply. The limit is {DataLine.Reading.MaxDepth} levels.", error);
+            throw new FormatException($"It is nested too deeply. The limit is {JsonLimits.Reading.MaxDepth} levels.", error);
         }
     }
 

@@ -20,7 +20,7 @@ internal sealed class StoredJson
     {
         Text = text;
         Tree = ValueTree.Of(text);
-        var reader = new Utf8JsonReader(text.Span, DataLine.Reading);
+        var reader = new Utf8JsonReader(text.Span, JsonLimits.Reading);
         reader.Read();
         _root = Read(ref reader, name: "", nameStart: 0);
     }

@@ -119,7 +119,7 @@ internal sealed class PlainMembers
 
     private static PlainMember[] Name(IEnumerable<MemberInfo> members, PlainMember? items)
     {
-        var taken = new HashSet<string>(StateRows.OwnNames, StringComparer.OrdinalIgnoreCase);
+        var taken = new HashSet<string>(RowFormat.OwnNames, StringComparer.OrdinalIgnoreCase);
         List<PlainMember> named = [];
 
         // The members of a base class come first. So they have the same names in each subclass.

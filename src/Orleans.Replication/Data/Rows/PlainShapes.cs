@@ -36,7 +36,7 @@ internal sealed record JsonShape(Func<object, string> TextOf) : PlainShape;
 /// <param name="Name">Differs from the other names of its object in more than its case, because SQL ignores that.</param>
 internal sealed record PlainMember(string Name, Type Type, Func<object, object?> ValueIn)
 {
-    public JsonEncodedText EncodedName { get; } = JsonEncodedText.Encode(Name, StateRows.WriterOptions.Encoder);
+    public JsonEncodedText EncodedName { get; } = JsonEncodedText.Encode(Name, RowFormat.WriterOptions.Encoder);
 }
 
 /// <summary>Finds the <see cref="PlainShape"/> of types, for the serializer of one provider. Not thread-safe.</summary>

@@ -81,7 +81,7 @@ internal sealed class PlainWriter(PlainShapes shapes)
     public void WriteMembers(object value, ObjectShape shape, Type declared, IList<TableColumn>? columns, int first)
     {
         if (columns is null && value.GetType() != (Nullable.GetUnderlyingType(declared) ?? declared))
-            _json.WriteString(StateRows.TypeName, value.GetType().Name.Split('`')[0]);
+            _json.WriteString(RowFormat.TypeName, value.GetType().Name.Split('`')[0]);
         for (var at = 0; at < shape.Members.Length; at++)
         {
             var member = shape.Members[at];

@@ -1,5 +1,4 @@
 using System.Reflection;
-using System.Text.Encodings.Web;
 using System.Text.Json;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
@@ -23,26 +22,6 @@ namespace Orleans.Replication.Data;
 /// </remarks>
 internal sealed class StateRows
 {
-    public const string KeyName = "_key";
-
-    /// <summary>Names the class of an object whose place declares another type.</summary>
-    public const string TypeName = "_type";
-
-    /// <summary>The JSON column with the whole state, in a table whose class has subclasses.</summary>
-    public const string WholeName = "_state";
-
-    /// <summary>Marks the line of a deletion in the output of <c>changes</c>.</summary>
-    public const string DeletedName = "_deleted";
-
-    /// <summary>Names the line after each page in that output.</summary>
-    public const string CursorName = "_cursor";
-
-    /// <summary>Names the line before a page that begins with all states.</summary>
-    public const string StartsOverName = "_startsOver";
-
-    /// <summary>The only column of a state without members, such as a list or a number.</summary>
-    public const string ValueName = "Value";
-
     private readonly string _stateName;
     private readonly Type _stateType;
     private readonly PlainShapes _shapes;
@@ -59,12 +38,6 @@ internal sealed class StateRows
         _writer = new(shapes);
         _shape = shapes.OfState(stateType);
     }
-
-    /// <summary>The names that no member gets.</summary>
-    public static IEnumerable<string> OwnNames => [KeyName, TypeName, WholeName, DeletedName, CursorName, StartsOverName];
-
-    /// <summary>Leaves letters outside ASCII as they are.</summary>
-    public static JsonWriterOptions WriterOptions { get; } = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
 
     /// <summary>The shape of a state whose members are its columns; null for any other state.</summary>
     private ObjectShape? Members => _shape is ObjectShape { Members.Length: > 0 } members ? members : null;
@@ -83,12 +56,12 @@ internal sealed class StateRows
     public List<TableColumn> CreateColumns()
     {
         var planner = new ColumnPlanner(_shapes);
-        List<TableColumn> columns = [new() { Name = KeyName, Type = _keys.Describe() }];
+        List<TableColumn> columns = [new() { Name = RowFormat.KeyName, Type = _keys.Describe() }];
         if (Members is null)
-            return [.. columns, new() { Name = ValueName, Type = planner.TypeOf(_stateType) }];
+            return [.. columns, new() { Name = RowFormat.ValueName, Type = planner.TypeOf(_stateType) }];
         columns.AddRange(planner.ColumnsOf(_stateType, Members));
         if (_shapes.IsPolymorphic(_stateType))
-            columns.Add(new() { Name = WholeName, Type = new() { Kind = ColumnKind.Json } });
+            columns.Add(new() { Name = RowFormat.WholeName, Type = new() { Kind = ColumnKind.Json } });
         return columns;
     }
 
@@ -130,7 +103,7 @@ internal sealed class StateRows
         {
             _writer.Begin(json, grain, hasColumns: columns is not null);
             json.WriteStartObject();
-            json.WritePropertyName(KeyName);
+            json.WritePropertyName(RowFormat.KeyName);
             _keys.Write(json, grain);
             WriteColumns(json, state, columns);
             json.WriteEndObject();
@@ -145,9 +118,9 @@ internal sealed class StateRows
     public void WriteDeletion(Utf8JsonWriter json, GrainId grain)
     {
         json.WriteStartObject();
-        json.WritePropertyName(KeyName);
+        json.WritePropertyName(RowFormat.KeyName);
         WriteKey(json, grain);
-        json.WriteBoolean(DeletedName, true);
+        json.WriteBoolean(RowFormat.DeletedName, true);
         json.WriteEndObject();
     }
 
@@ -187,7 +160,7 @@ internal sealed class StateRows
     {
         if (Members is null)
         {
-            json.WritePropertyName(ValueName);
+            json.WritePropertyName(RowFormat.ValueName);
             _writer.Write(state, _stateType, columns?[^1].Type);
             return;
         }
@@ -196,9 +169,9 @@ internal sealed class StateRows
             return;
         var shape = columns is null ? ShapeOf(state) as ObjectShape : null;
         _writer.WriteMembers(state, shape ?? Members, _stateType, columns, first: 1);
-        if (columns?[^1].Name != WholeName)
+        if (columns?[^1].Name != RowFormat.WholeName)
             return;
-        json.WritePropertyName(WholeName);
+        json.WritePropertyName(RowFormat.WholeName);
         WriteWhole(json, state);
     }
 }

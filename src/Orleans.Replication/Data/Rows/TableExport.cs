@@ -45,7 +45,7 @@ internal sealed class TableExport(DataMap map, DataRoutes routes, IDeclaredState
         var decode = table.OpenDecoder(services);
         var reply = new DataReply { Rows = new() };
         var lines = new RowBuffer(destination);
-        using var json = new Utf8JsonWriter(lines, StateRows.WriterOptions with { SkipValidation = true });
+        using var json = new Utf8JsonWriter(lines, RowFormat.WriterOptions with { SkipValidation = true });
         await foreach (var (entry, layout, _, record) in records.ConfigureAwait(false))
         {
             if (layout.IsCleared(record.Value))

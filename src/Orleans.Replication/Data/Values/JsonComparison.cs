@@ -36,12 +36,12 @@ internal readonly partial record struct JsonDifference(DifferenceKind Kind, stri
 internal static partial class JsonComparison
 {
     public static JsonDocument Parse(ReadOnlyMemory<byte> json) =>
-        JsonDocument.Parse(json, new() { MaxDepth = DataLine.Reading.MaxDepth });
+        JsonDocument.Parse(json, new() { MaxDepth = JsonLimits.Reading.MaxDepth });
 
     /// <summary>Exports contain this hash: do not change it.</summary>
     public static ulong Hash(ReadOnlySpan<byte> json)
     {
-        var reader = new Utf8JsonReader(json, DataLine.Reading);
+        var reader = new Utf8JsonReader(json, JsonLimits.Reading);
         return !json.IsEmpty && reader.Read() ? Hash(ref reader, seed: 0) : 0;
     }
 

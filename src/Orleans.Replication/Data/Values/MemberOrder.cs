@@ -26,7 +26,7 @@ internal static class MemberOrder
     /// <summary>True if <c>$id</c> or <c>$type</c> follows another member.</summary>
     public static bool HasLateMetadata(ReadOnlySpan<byte> json)
     {
-        var reader = new Utf8JsonReader(json, DataLine.Reading);
+        var reader = new Utf8JsonReader(json, JsonLimits.Reading);
         var isAtStart = false;
         while (reader.Read())
         {
@@ -55,7 +55,7 @@ internal static class MemberOrder
     {
         if (json.IndexOf("\"$ref\""u8) < 0)
             return false;
-        var reader = new Utf8JsonReader(json, DataLine.Reading);
+        var reader = new Utf8JsonReader(json, JsonLimits.Reading);
         HashSet<long> referenced = [];
         while (reader.Read())
         {

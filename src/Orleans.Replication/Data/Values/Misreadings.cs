@@ -226,7 +226,7 @@ internal sealed class Misreadings(Func<ReadOnlyMemory<byte>, CancellationToken, 
             _new.Clear();
             _names.Clear();
             _open.Clear();
-            var reader = new Utf8JsonReader(json, DataLine.Reading);
+            var reader = new Utf8JsonReader(json, JsonLimits.Reading);
             var (parent, path, isRepeated) = ((Path: 0L, Start: 0L, HasMembers: false), 0L, false);
             for (ReadOnlySpan<byte> name = []; reader.Read() && _new.Count < MaxKept;)
             {

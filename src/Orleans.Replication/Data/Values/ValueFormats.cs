@@ -119,7 +119,7 @@ internal class ValueFormat(bool? isJson)
         try
         {
             // The line adds a level.
-            var reader = new Utf8JsonReader(json, new JsonReaderOptions { MaxDepth = DataLine.Reading.MaxDepth - 1 });
+            var reader = new Utf8JsonReader(json, new JsonReaderOptions { MaxDepth = JsonLimits.Reading.MaxDepth - 1 });
             return Utf8.IsValid(json) && reader.Read() && reader.TrySkip() && !reader.Read();
         }
         catch (JsonException)

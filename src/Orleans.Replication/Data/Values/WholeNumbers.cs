@@ -55,7 +55,7 @@ internal sealed class WholeNumbers(Func<ReadOnlyMemory<byte>, CancellationToken,
 
     private static bool HasAny(ReadOnlySpan<byte> json)
     {
-        for (var reader = new Utf8JsonReader(json, DataLine.Reading); !json.IsEmpty && reader.Read();)
+        for (var reader = new Utf8JsonReader(json, JsonLimits.Reading); !json.IsEmpty && reader.Read();)
         {
             if (reader.TokenType == JsonTokenType.Number && AsInteger(reader.ValueSpan) is not null)
                 return true;

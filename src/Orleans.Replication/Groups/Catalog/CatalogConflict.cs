@@ -19,7 +19,7 @@ internal sealed record CatalogConflict(CatalogEntry Claim, IReadOnlyList<string>
 
     /// <summary>The value of <see cref="RaftReplicationOptions.CatalogChanges"/> that allows this change, once.</summary>
     public string Permit => FormerSerializers is null
-        ? $"{AsListItem(Claim.Name)}@{Generation}"
+        ? $"{DataNames.AsListItem(Claim.Name)}@{Generation}"
         : PermitOfSerializer(Claim.Name, Claim.Serializers[0]);
 
     /// <summary>If the place is right, but the provider has data and a new serializer: the former ones. Otherwise null.</summary>
@@ -46,8 +46,7 @@ internal sealed record CatalogConflict(CatalogEntry Claim, IReadOnlyList<string>
     /// <param name="index">The position of the <see cref="Permit"/> in the setting.</param>
     public string Describe(int index)
     {
-        var setting = ForShell(
-            $"{RaftReplicationOptions.ConfigurationSection}:{nameof(RaftReplicationOptions.CatalogChanges)}:{index}={Permit}");
+        var setting = DataNames.SettingOf(Permit, index);
         if (FormerSerializers is not null)
         {
             return $"'{Claim.Name}' has the serializer {Claim.Serializers[0]} on this silo, but it has used "
@@ -71,15 +70,14 @@ internal sealed record CatalogConflict(CatalogEntry Claim, IReadOnlyList<string>
         }
 
         var effect = Kind == DataNames.Service ? "hand the data to this service" : "make the change on purpose, and leave the data behind";
-        var command = Generation == 0
-            ? ""
-            : $"run: orleans-replication catalog set {string.Join(' ', Claim.Places.Prepend(Claim.Name).Select(ForShell))} --at ADDRESS   or ";
+        var arguments = string.Join(' ', Claim.Places.Prepend(Claim.Name).Select(DataNames.ForShell));
+        var command = Generation == 0 ? "" : $"run: orleans-replication catalog set {arguments} --at ADDRESS   or ";
         if (Kind == DataNames.Grain && (Places, Claim.Places) is ([var from], [var to]) && DataNames.ChangesKind(from, to))
         {
             found += " To take the data along, pause the calls of that grain type. While the former build still runs, run: "
-                + $"orleans-replication export FILE --type {ForShell(Claim.GrainType)} --provider "
-                + $"{ForShell(from)} --at ADDRESS   Then make the change as below, and run: "
-                + $"orleans-replication import FILE --map {ForShell($"{from}={to}")} --at ADDRESS   Otherwise:";
+                + $"orleans-replication export FILE --type {DataNames.ForShell(Claim.GrainType)} --provider "
+                + $"{DataNames.ForShell(from)} --at ADDRESS   Then make the change as below, and run: "
+                + $"orleans-replication import FILE --map {DataNames.ForShell($"{from}={to}")} --at ADDRESS   Otherwise:";
         }
 
         return $"{found} Correct this silo. Or, to {effect}, {command}start it with the setting {setting}";
@@ -88,16 +86,7 @@ internal sealed record CatalogConflict(CatalogEntry Claim, IReadOnlyList<string>
     /// <summary>The value of <see cref="RaftReplicationOptions.CatalogChanges"/> that accepts a new serializer of a provider.</summary>
     /// <param name="serializer">The full name of its class.</param>
     public static string PermitOfSerializer(string provider, string serializer) =>
-        $"serializer/{AsListItem(provider)}@{serializer.Split('`')[0].Split('.', '+')[^1]}";
-
-    /// <summary>Replaces the characters that separate the items of a list in the configuration.</summary>
-    public static string AsListItem(string name) => string.Join('_', name.Split([' ', ',', ';']));
-
-    /// <summary>Quotes an argument if a shell would change it.</summary>
-    public static string ForShell(string argument) =>
-        argument.Length > 0 && argument.All(letter => char.IsAsciiLetterOrDigit(letter) || "/:@=._-".Contains(letter, StringComparison.Ordinal))
-            ? argument
-            : $"'{argument.Replace("'", "'\\''", StringComparison.Ordinal)}'";
+        $"serializer/{DataNames.AsListItem(provider)}@{serializer.Split('`')[0].Split('.', '+')[^1]}";
 
     public static string Quote(IEnumerable<string> places) => string.Join(" and ", places.Select(place => $"'{place}'"));
 }

@@ -233,7 +233,7 @@ internal sealed record Unclaimed(CatalogEntry Entry, string Place, string? Succe
         : $"This silo does not claim the data of '{Entry.Name}' in '{Place}', and has the new name '{Successor}'. Its grains do not find that data.")
         + " Use the former name again, or give the data up: orleans-replication catalog "
         + (Entry.Places.Count == 1
-            ? $"forget {CatalogConflict.ForShell(Entry.Name)}"
-            : $"set {string.Join(' ', Entry.Places.Except([Place]).Prepend(Entry.Name).Select(CatalogConflict.ForShell))}")
+            ? $"forget {DataNames.ForShell(Entry.Name)}"
+            : $"set {string.Join(' ', Entry.Places.Except([Place]).Prepend(Entry.Name).Select(DataNames.ForShell))}")
         + " --at ADDRESS";
 }

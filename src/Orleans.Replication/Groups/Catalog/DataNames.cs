@@ -34,6 +34,9 @@ internal static class DataNames
     /// <summary>The place of a state that is not stored in a group.</summary>
     public const string Outside = "outside";
 
+    /// <summary>The name of the option that lists the permits: the changes that an operator has accepted.</summary>
+    public const string PermitsOption = "CatalogChanges";
+
     private const string ShardsPrefix = "shards:";
 
     /// <summary>Returns the name of something of a kind. Kinds with only one instance have an empty name.</summary>
@@ -67,4 +70,17 @@ internal static class DataNames
     /// <summary>Returns a grain type in UTF-8 without its generic arguments.</summary>
     public static ReadOnlySpan<byte> WithoutArguments(ReadOnlySpan<byte> grainType) =>
         grainType.IndexOf((byte)'[') is > 0 and var end && grainType[..end].Contains((byte)'`') ? grainType[..end] : grainType;
+
+    /// <summary>Replaces the characters that separate the items of a list in the configuration.</summary>
+    public static string AsListItem(string name) => string.Join('_', name.Split([' ', ',', ';']));
+
+    /// <summary>Quotes an argument if a shell would change it.</summary>
+    public static string ForShell(string argument) =>
+        argument.Length > 0 && argument.All(letter => char.IsAsciiLetterOrDigit(letter) || "/:@=._-".Contains(letter, StringComparison.Ordinal))
+            ? argument
+            : $"'{argument.Replace("'", "'\\''", StringComparison.Ordinal)}'";
+
+    /// <summary>Returns the setting that gives a permit, as an argument for a shell.</summary>
+    /// <param name="index">The position of the permit in the list.</param>
+    public static string SettingOf(string permit, int index) => ForShell($"Orleans:Replication:{PermitsOption}:{index}={permit}");
 }

@@ -117,8 +117,5 @@ internal static class Rejection
             .Text(message[..Math.Min(message.Length, MaxMessageChars)]);
 }
 
-/// <summary>The caller of an operation has other types than the leader, and the leader must see them to compare them.</summary>
-internal sealed class LayoutNeededException() : Exception("It has not received the layout of the caller's types.");
-
 /// <summary>Wraps an exception of the application's operation that would otherwise be taken for a failure of the disk.</summary>
 internal sealed class OperationFailedException(Exception thrown) : Exception(null, thrown);

@@ -11,6 +11,7 @@ using Orleans.Replication.Providers.Streams.Logs;
 using Orleans.Replication.Providers.Streams.Publishing;
 using Orleans.Replication.Providers.Streams.Reading;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Serialization;
 using Orleans.Replication.Serialization.RoundTrips;
 using Orleans.Runtime;
 using Orleans.Serialization;
@@ -141,7 +142,7 @@ internal sealed class RaftStreamAdapterFactory : IQueueAdapterFactory
     public static void AddOptions(IServiceCollection services, string name, Action<RaftStreamOptions>? configureOptions)
     {
         services.TryAddSingleton<UnknownEvents>();
-        WriteChecks.AddTo(services);
+        services.AddWriteChecks();
         services.AddOptions<RaftStreamOptions>(name).Configure(configureOptions ?? (_ => { }));
         services.ConfigureNamedOptionForLogging<RaftStreamOptions>(name);
         services.AddTransient<IConfigurationValidator>(provider =>

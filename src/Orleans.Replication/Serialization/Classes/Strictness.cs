@@ -1,13 +1,12 @@
 using System.Collections.Concurrent;
 using Microsoft.Extensions.Logging;
-using Orleans.Configuration;
 
 namespace Orleans.Replication.Serialization.Classes;
 
 /// <summary>
 /// Answers code that is probably wrong, but may be right: with one warning, or with an exception. Thread-safe.
 /// </summary>
-/// <param name="isStrict">See <see cref="RaftReplicationOptions.StrictGrains"/>.</param>
+/// <param name="isStrict">See the option <c>StrictGrains</c>.</param>
 internal sealed partial class Strictness(bool isStrict, ILogger logger)
 {
     /// <summary>Names of states can be made at run time. After this number of warnings, no further one is logged.</summary>
@@ -17,7 +16,7 @@ internal sealed partial class Strictness(bool isStrict, ILogger logger)
 
     public bool IsStrict => isStrict;
 
-    /// <summary>See <see cref="RaftReplicationOptions.CatalogChanges"/>.</summary>
+    /// <summary>See the option <c>CatalogChanges</c>.</summary>
     public IList<string> Permits { get; init; } = [];
 
     /// <param name="subject">Equal subjects share one warning.</param>
@@ -26,8 +25,7 @@ internal sealed partial class Strictness(bool isStrict, ILogger logger)
     public void Report(object subject, Func<string> describe)
     {
         if (isStrict)
-            throw new ReplicationConfigurationException(
-                $"{describe()} {nameof(RaftReplicationOptions.StrictGrains)} refuses this. Nothing was written.");
+            throw new ReplicationConfigurationException($"{describe()} StrictGrains refuses this. Nothing was written.");
         if (IsFirst(subject))
             LogDoubt(describe().ReplaceLineEndings(" "));
     }

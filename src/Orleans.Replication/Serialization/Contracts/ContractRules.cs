@@ -1,4 +1,3 @@
-using Orleans.Configuration;
 using Orleans.Replication.Groups.Catalog;
 
 namespace Orleans.Replication.Serialization.Contracts;
@@ -171,10 +170,7 @@ internal static class ContractRules
 
     /// <summary>Names the state, what would happen to its records, and how to accept that.</summary>
     /// <param name="index">The position of the permit in the setting.</param>
-    public static string Describe(StateAddress state, OpenBreak open, int index = 0)
-    {
-        var setting = $"{RaftReplicationOptions.ConfigurationSection}:{nameof(RaftReplicationOptions.CatalogChanges)}:{index}";
-        return $"This build would misread {state}. {open.Text} If the change is deliberate, accept it with the setting "
-            + CatalogConflict.ForShell($"{setting}={open.Permit}");
-    }
+    public static string Describe(StateAddress state, OpenBreak open, int index = 0) =>
+        $"This build would misread {state}. {open.Text} If the change is deliberate, accept it with the setting "
+        + DataNames.SettingOf(open.Permit, index);
 }

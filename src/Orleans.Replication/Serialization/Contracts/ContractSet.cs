@@ -294,7 +294,7 @@ internal sealed class ContractSet
     /// <summary>Returns the value of <c>CatalogChanges</c> that accepts a break by one contract.</summary>
     public static string PermitOf(StateAddress state, long hash) => string.Create(
         CultureInfo.InvariantCulture,
-        $"{CatalogConflict.AsListItem($"contract/{DataNames.Of(state.GrainType, state.StateName)}")}@{hash:x16}");
+        $"{DataNames.AsListItem($"contract/{DataNames.Of(state.GrainType, state.StateName)}")}@{hash:x16}");
 
     private long HashOf(StateContract state, bool withIdMembers)
     {

@@ -1,4 +1,3 @@
-using Orleans.Configuration;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Runtime;
 
@@ -34,7 +33,7 @@ internal readonly record struct KeptState(GrainId Grain, string Name, string Pro
     public string GrainType => Grain.Type.ToString()?.Split('[')[0] ?? "";
 
     /// <summary>The value of <c>CatalogChanges</c> that accepts the loss of a member which cannot be placed.</summary>
-    public string Permit => CatalogConflict.AsListItem($"lose-members/{DataNames.Of(GrainType, Name)}");
+    public string Permit => DataNames.AsListItem($"lose-members/{DataNames.Of(GrainType, Name)}");
 }
 
 /// <summary>Decides about the unknown members of one state.</summary>
@@ -43,7 +42,7 @@ internal sealed record KeptRules(KeptState State, MemberHistory History, bool Ac
     public ArgumentException Refuse(string problem) => new(
         $"The state '{State.Name}' of grain {State.Grain} has a stored value that this build lacks, and would lose. {problem} "
         + "Nothing was written. Run a build with that member, or accept such losses with the entry "
-        + $"'{State.Permit}' in {nameof(RaftReplicationOptions.CatalogChanges)}.");
+        + $"'{State.Permit}' in {DataNames.PermitsOption}.");
 }
 
 /// <summary>Finds the rules in the contracts that the cluster has noted.</summary>

@@ -1,15 +1,10 @@
-using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Logging;
-using Microsoft.Extensions.Options;
-using Orleans.Configuration;
-using Orleans.Replication.Model;
 using Orleans.Serialization.Serializers;
 
 namespace Orleans.Replication.Serialization.RoundTrips;
 
 /// <summary>What all kinds of data in a process share to check their writes. Thread-safe.</summary>
-/// <param name="isOn">See <see cref="RaftReplicationOptions.DecodeEveryWrite"/>.</param>
+/// <param name="isOn">See the option <c>DecodeEveryWrite</c>.</param>
 internal sealed class WriteChecks(bool isOn, ICodecProvider codecs, TimeProvider time, ILogger logger)
 {
     public bool IsOn => isOn;
@@ -17,12 +12,6 @@ internal sealed class WriteChecks(bool isOn, ICodecProvider codecs, TimeProvider
     public RoundTripCheck Binary { get; } = new(new BinaryFormat(codecs));
 
     public LostMembers Lost { get; } = new(time, logger);
-
-    public static void AddTo(IServiceCollection services) => services.TryAddSingleton(provider => new WriteChecks(
-        provider.GetRequiredService<IOptions<RaftReplicationOptions>>().Value.DecodeEveryWrite,
-        provider.GetRequiredService<CodecProvider>(),
-        SiloTime.Of(provider),
-        provider.GetRequiredService<ILoggerFactory>().CreateLogger(LogCategories.Grains)));
 
     public static Type ClassOf<T>(T value) => value?.GetType() ?? typeof(T);
 

@@ -260,7 +260,7 @@ internal sealed partial class MemberNotes(
         public string StateName => Encoding.UTF8.GetString(stateName);
 
         /// <summary>The state, as the entries of <c>CatalogChanges</c> name it.</summary>
-        public string PermitName => field ??= CatalogConflict.AsListItem(
+        public string PermitName => field ??= DataNames.AsListItem(
             DataNames.Of(Encoding.UTF8.GetString(DataNames.WithoutArguments(grainType)), StateName == OfJournal ? "" : StateName));
 
         public ConcurrentDictionary<string, MemberNote> Stored { get; } = Small<string, MemberNote>();

@@ -13,19 +13,16 @@ namespace Orleans.Replication.Serialization.TypeNames;
 /// Records the class names and aliases of this silo in the <see cref="TypeNameTable"/>, and finds the alias that a name
 /// had in another release of the application. The start of the silo does not wait for it.
 /// </summary>
-internal sealed partial class AliasHistory(IServiceProvider services) : ILifecycleParticipant<ISiloLifecycle>
+internal sealed partial class AliasHistory(IServiceProvider services) : IAliasHistory, ILifecycleParticipant<ISiloLifecycle>
 {
     private readonly TypeNameClient _table = new(services);
     private readonly ILogger _logger = services.GetRequiredService<ILoggerFactory>().CreateLogger(LogCategories.RenamedTypes);
 
-    /// <summary>The classes of this silo, by alias.</summary>
+    /// <inheritdoc/>
     public IReadOnlyDictionary<string, Type> Types =>
         services.GetRequiredService<IOptions<TypeManifestOptions>>().Value.WellKnownTypeAliases;
 
-    /// <summary>
-    /// The names that one class of this silo has today, and another one had before, each with that other class. A record
-    /// with such a name may mean either of them. Empty until the table was read.
-    /// </summary>
+    /// <inheritdoc/>
     public IReadOnlyList<(string Name, Type Former)> Reused { get; private set; } = [];
 
     /// <inheritdoc/>
@@ -35,8 +32,7 @@ internal sealed partial class AliasHistory(IServiceProvider services) : ILifecyc
         services.GetService<LifecycleLoops>()?.Subscribe(lifecycle, "recording of class names", ReplicationStages.Accepted, RecordAsync);
     }
 
-    /// <summary>Returns the aliases that a class name has had.</summary>
-    /// <exception cref="ReplicationUnavailableException">The group did not answer.</exception>
+    /// <inheritdoc/>
     public async Task<IReadOnlyList<string>> FindAsync(string name, CancellationToken cancellationToken) =>
         [.. (await _table.ReadAsync(TypeNameTable.Prefix(name), cancellationToken).ConfigureAwait(false)).Select(pair => pair.Alias)];
 

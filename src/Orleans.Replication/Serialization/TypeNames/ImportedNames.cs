@@ -6,7 +6,7 @@ namespace Orleans.Replication.Serialization.TypeNames;
 
 /// <summary>
 /// Gives imported JSON the current names of its classes. The names of another cluster are not added to the
-/// <see cref="AliasHistory"/>, because that could change how this cluster reads its other records.
+/// <see cref="IAliasHistory"/>, because that could change how this cluster reads its other records.
 /// </summary>
 /// <param name="renamed">The classes of this silo, by the other names that they had in the source.</param>
 /// <param name="findExisting">Finds the class that has a name today.</param>

@@ -3,7 +3,6 @@ using System.Collections.Immutable;
 using System.Reflection.Metadata;
 using System.Text;
 using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Logging;
 using Newtonsoft.Json;
 using Orleans.Replication.Model;
@@ -22,7 +21,7 @@ namespace Orleans.Replication.Serialization.TypeNames;
 /// </summary>
 /// <remarks>
 /// A former name leads to its class through a <see cref="FormerTypeName"/>, an alias with the same text, the
-/// <see cref="AliasHistory"/>, or the <see cref="DeclaredTypes"/>, in this order. If the record still cannot be read,
+/// <see cref="IAliasHistory"/>, or the <see cref="DeclaredTypes"/>, in this order. If the record still cannot be read,
 /// <see cref="RebindAsync"/> makes one more attempt.
 /// </remarks>
 internal sealed partial class RenamedTypes(IServiceProvider services)
@@ -48,21 +47,11 @@ internal sealed partial class RenamedTypes(IServiceProvider services)
     /// <summary>True on a silo that is not started. It cannot look up the names that a cluster has recorded.</summary>
     public bool IsOffline { get; init; }
 
-    private AliasHistory History => field ??= services.GetRequiredService<AliasHistory>();
+    private IAliasHistory History => field ??= services.GetRequiredService<IAliasHistory>();
 
     private MovedTypes Moved => field ??= new(services.GetRequiredService<TypeConverter>());
 
     private TimeProvider Time => SiloTime.Of(services);
-
-    /// <summary>Adds the services to a silo. Can be called several times.</summary>
-    public static void AddTo(IServiceCollection services)
-    {
-        if (services.Any(service => service.ServiceType == typeof(RenamedTypes)))
-            return;
-        services.AddSingleton<RenamedTypes>();
-        services.TryAddSingleton<AliasHistory>();
-        services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(provider => provider.GetRequiredService<AliasHistory>());
-    }
 
     /// <summary>Deserializes a record. Other exceptions than those below come from the serializer.</summary>
     /// <param name="isBinary">True for Orleans' binary serializer.</param>

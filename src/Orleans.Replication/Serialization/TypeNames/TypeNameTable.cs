@@ -67,8 +67,3 @@ internal sealed class TypeNameTable() : ProviderTable<IReadOnlyList<TypeAlias>>(
         return CommandOutcome.Ok();
     }
 }
-
-/// <summary>A class with an <see cref="AliasAttribute"/>.</summary>
-/// <param name="Name">The <see cref="Type.FullName"/>.</param>
-/// <param name="Alias">The alias.</param>
-internal readonly record struct TypeAlias(string Name, string Alias);

@@ -71,7 +71,7 @@ public sealed class PlainRowTests
     private static string Write(Action<Utf8JsonWriter> write)
     {
         var bytes = new ArrayBufferWriter<byte>();
-        using (var writer = new Utf8JsonWriter(bytes, StateRows.WriterOptions))
+        using (var writer = new Utf8JsonWriter(bytes, RowFormat.WriterOptions))
             write(writer);
         return Encoding.UTF8.GetString(bytes.WrittenSpan);
     }

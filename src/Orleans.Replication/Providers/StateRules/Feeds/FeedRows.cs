@@ -32,7 +32,7 @@ internal sealed class FeedRows(IReplicationHost host, RuleSurvey survey, FeedRea
         var rows = StateRows.Open(table.Source, table.StateType, services);
         var decode = table.OpenDecoder(services);
         var lines = new RowBuffer(destination);
-        using var json = new Utf8JsonWriter(lines, StateRows.WriterOptions);
+        using var json = new Utf8JsonWriter(lines, RowFormat.WriterOptions);
         foreach (var (grain, record) in page.Changes)
         {
             var state = await rows.DecodeAsync(decode, grain, record, cancellationToken).ConfigureAwait(false);

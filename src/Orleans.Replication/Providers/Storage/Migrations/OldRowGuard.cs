@@ -92,6 +92,6 @@ internal sealed class OldRowGuard(IServiceProvider services) : IOldRowGuard
             return;
         throw new ReplicationConfigurationException(
             $"The {state} would start empty, although it has a row from the old store. {fault.Text}. {fault.Remedy} To let such grains "
-            + $"start empty instead, run 'stores compare' for {CatalogConflict.ForShell(name)}, and 'stores accept' when it lists them.");
+            + $"start empty instead, run 'stores compare' for {DataNames.ForShell(name)}, and 'stores accept' when it lists them.");
     }
 }

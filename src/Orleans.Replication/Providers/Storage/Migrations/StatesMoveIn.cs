@@ -246,7 +246,7 @@ internal sealed class StatesMoveIn : StoreMove, IMoveIn
             throw new ReplicationConfigurationException(
                 $"'{Mark.Name}' has not begun on this silo: the old store has no state of the service '{_old.ServiceId}'. Check its address, and "
                 + $"the option {nameof(MoveInOptions.ServiceId)}. If it is empty indeed, set {nameof(StateMoveInOptions.AllowEmptyStore)}, "
-                + $"or run: orleans-replication stores accept {CatalogConflict.ForShell(Mark.Name)} --at ADDRESS");
+                + $"or run: orleans-replication stores accept {DataNames.ForShell(Mark.Name)} --at ADDRESS");
         }
     }
 
