@@ -19,10 +19,11 @@ simulator="$copy/Orleans.Replication.Simulator.dll"
 rm -f artifacts/coverage.info
 status=0
 dotnet coverlet "$simulator" --target dotnet --targetargs "\"$simulator\" --keep-going $*" --single-hit \
-  --include '[Orleans.Replication]*' --format lcov --output artifacts/coverage.info || status=1
+  --include '[Orleans.Replication]*' --include '[Orleans.Replication.Values]*' \
+  --format lcov --output artifacts/coverage.info || status=1
 
 awk -F '[:,]' '
-  /^SF:/ { sub(/.*\/src\/Orleans\.Replication\//, ""); depth = split($0, path, "/") }
+  /^SF:/ { sub(/.*\/src\/Orleans\.Replication[\/.]/, ""); depth = split($0, path, "/") }
   /^DA:/ && path[1] != "obj" {
     count(path[1])
     if (depth > 2 && path[1] ~ /^(Cluster|Providers)$/) count(path[1] "/" path[2])

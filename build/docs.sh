@@ -26,7 +26,7 @@ cp -R docs/. "$input"
 cp "$project"/bin/Release/net11.0/*.dll "$input/references"
 for comments in "$project"/bin/Release/net11.0/Orleans.Replication*.xml; do
   name="$(basename "$comments" .xml)"
-  [ ! -d "src/$name" ] || cp "$comments" "${comments%.xml}.dll" "$input/assemblies"
+  [ ! -d "src/$name" ] || [ "$name" = Orleans.Replication.Values ] || cp "$comments" "${comments%.xml}.dll" "$input/assemblies"
 done
 
 mv "$input/README.md" "$input/index.md"

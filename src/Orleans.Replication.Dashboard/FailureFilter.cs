@@ -21,7 +21,9 @@ internal static partial class FailureFilter
     private const string LogCategory = "Orleans.Replication.StatusCodes";
 
     private static readonly Assembly[] Product =
-        [typeof(ReplicationException).Assembly, typeof(StoredMembers).Assembly, typeof(RaftException).Assembly];
+    [
+        typeof(ReplicationException).Assembly, typeof(IReplicationHost).Assembly, typeof(StoredMembers).Assembly, typeof(RaftException).Assembly,
+    ];
 
     public static async ValueTask<object?> InvokeAsync(EndpointFilterInvocationContext context, EndpointFilterDelegate next)
     {

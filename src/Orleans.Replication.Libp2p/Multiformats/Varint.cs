@@ -4,7 +4,7 @@ using System.Numerics;
 namespace Orleans.Replication.Libp2p.Multiformats;
 
 /// <summary>The unsigned varint of multiformats: LEB128 in its minimal form, at most nine bytes.</summary>
-internal static class Varint
+internal static partial class Varint
 {
     internal const int MaxBytes = 9;
 

@@ -6,7 +6,7 @@ namespace Orleans.Replication.Raft.Runtime;
 /// <summary>
 /// Asserts what the code relies on, in every build. Assert only state that the caller owns, never the input of a peer or a user.
 /// </summary>
-internal static class Invariant
+internal static partial class Invariant
 {
     /// <param name="isTrue">The condition.</param>
     /// <param name="rule">The rule in words.</param>
@@ -25,4 +25,4 @@ internal static class Invariant
 }
 
 /// <summary>A bug was found by <see cref="Invariant"/>.</summary>
-internal sealed class InvariantException(string message) : InvalidOperationException(message);
+internal sealed partial class InvariantException(string message) : InvalidOperationException(message);

@@ -3,7 +3,7 @@ using System.IO.Hashing;
 namespace Orleans.Replication.Raft.StateMachine;
 
 /// <summary>Compares keys by their bytes. Also allows a dictionary lookup with a span.</summary>
-internal sealed class ByteKeyComparer : IEqualityComparer<byte[]>, IComparer<byte[]>, IAlternateEqualityComparer<ReadOnlySpan<byte>, byte[]>
+internal sealed partial class ByteKeyComparer : IEqualityComparer<byte[]>, IComparer<byte[]>, IAlternateEqualityComparer<ReadOnlySpan<byte>, byte[]>
 {
     /// <summary>Differs in each process, so that nobody can choose keys with equal hash codes.</summary>
     private static readonly long Seed = HashCode.Combine(0);

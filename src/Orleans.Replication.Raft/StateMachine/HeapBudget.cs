@@ -8,7 +8,7 @@ namespace Orleans.Replication.Raft.StateMachine;
 /// A group can use the free part of the budget, and always its equal share. Idle groups do not have to release anything.
 /// So all groups together use at most twice the budget.
 /// </remarks>
-internal sealed class HeapBudget
+internal sealed partial class HeapBudget
 {
     private readonly Func<long> _limit;
     private long _used;

@@ -15,8 +15,9 @@ internal static class OrleansVersions
 
     /// <summary>Does nothing with a supported version, or with one that has all types that this package uses.</summary>
     /// <exception cref="NotSupportedException">The process has a later Orleans, which lacks such a type.</exception>
-    public static void Check() =>
-        Check(InternalParts.VersionOf(typeof(Grain).Assembly), () => FindMissingType(typeof(OrleansVersions).Module));
+    public static void Check() => Check(
+        InternalParts.VersionOf(typeof(Grain).Assembly),
+        () => FindMissingType(typeof(OrleansVersions).Module) ?? FindMissingType(typeof(InternalParts).Module));
 
     /// <inheritdoc cref="Check()"/>
     public static void Check(string? version, Func<TypeLoadException?> findMissingType)

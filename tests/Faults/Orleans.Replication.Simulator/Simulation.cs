@@ -188,7 +188,8 @@ internal sealed class Simulation
 
         void OnThrown(object? sender, FirstChanceExceptionEventArgs thrown)
         {
-            if (thrown.Exception is InvariantException e)
+            // Orleans.Replication.Values has a copy of this class.
+            if (thrown.Exception is { } e && e.GetType().FullName == typeof(InvariantException).FullName)
                 Fail(Rules.Asserted, $"{Scheduler.Running.Machine}: {e.Message}");
         }
 

@@ -40,7 +40,7 @@ public sealed class FakeClockTests
             ["ExpiryKeeper", "FeedKeeper"],
             from service in registered!
             let type = service.IsKeyedService ? service.KeyedImplementationType : service.ImplementationType
-            where type?.Assembly == typeof(SiloTime).Assembly
+            where type is not null && (type.Assembly == typeof(IReplicationHost).Assembly || type.Assembly == typeof(SiloTime).Assembly)
             from parameter in type.GetConstructors().SelectMany(constructor => constructor.GetParameters())
             where parameter.ParameterType == typeof(TimeProvider) && !parameter.IsDefined(typeof(SiloClockAttribute), false)
             orderby type.Name

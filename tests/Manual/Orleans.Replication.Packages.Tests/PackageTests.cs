@@ -54,6 +54,13 @@ public sealed class PackageTests
     }
 
     [Fact]
+    public void The_values_are_inside_the_silo_package()
+    {
+        Assert.Contains("lib/net11.0/Orleans.Replication.Values.dll", Feed.Files(Feed.Find("Orleans.Replication")));
+        Assert.All(Feed.Packages, package => Assert.DoesNotContain("Orleans.Replication.Values", Feed.Dependencies(package).Keys));
+    }
+
+    [Fact]
     public void A_package_depends_only_on_what_its_project_references()
     {
         var project = XDocument.Load(Path.Combine(Root(), "src/Orleans.Replication.Journaling/Orleans.Replication.Journaling.csproj"));

@@ -63,7 +63,7 @@ internal static class AwaitHooks
         var machine = type.GetField("StateMachine", BindingFlags.Instance | BindingFlags.Public | BindingFlags.NonPublic);
         var code = machine?.FieldType ?? type;
         var assembly = code.Assembly.GetName().Name!;
-        if (assembly is not ("Orleans.Replication" or "Orleans.Replication.Raft" or "DotNext.Net.Cluster"))
+        if (assembly is not ("Orleans.Replication" or "Orleans.Replication.Values" or "Orleans.Replication.Raft" or "DotNext.Net.Cluster"))
             return null;
 
         // The compiler names the class of an async method "<Name>d__1".

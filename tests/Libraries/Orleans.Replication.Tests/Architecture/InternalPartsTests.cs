@@ -20,11 +20,11 @@ public sealed class InternalPartsTests
 
     [Fact]
     public void The_tested_versions_have_each_part() =>
-        Assert.Empty(PartsOf(typeof(Part).Assembly.GetTypes()).Where(part => !part.Exists).Select(part => part.Name));
+        Assert.Empty(PartsOf(SiloPackage.Types).Where(part => !part.Exists).Select(part => part.Name));
 
     [Fact]
     public void The_manual_lists_each_part() => Assert.All(
-        PartsOf(typeof(Part).Assembly.GetTypes()), part => Assert.Contains($"`{part.Name}`", Manual, StringComparison.Ordinal));
+        PartsOf(SiloPackage.Types), part => Assert.Contains($"`{part.Name}`", Manual, StringComparison.Ordinal));
 
     [Fact]
     public void A_refusal_names_the_missing_part_and_the_version_that_the_tests_run()

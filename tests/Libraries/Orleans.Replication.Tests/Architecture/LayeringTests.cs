@@ -6,7 +6,7 @@ namespace Orleans.Replication.Tests.Architecture;
 
 /// <summary>
 /// Holds the arrows of the design: <c>Abstractions ← Orleans.Replication → Raft</c>, <c>Orleans.Replication → Libp2p</c>; Raft and Libp2p know
-/// neither each other nor Orleans.
+/// neither each other nor Orleans. <c>Orleans.Replication → Values → Abstractions</c>: the values know no group and no silo.
 /// </summary>
 public sealed class LayeringTests
 {
@@ -16,7 +16,9 @@ public sealed class LayeringTests
     [InlineData("Orleans.Replication.Abstractions", "Orleans.Replication.Analyzers")]
     [InlineData("Orleans.Replication.Libp2p", "")]
     [InlineData("Orleans.Replication.Raft", "")]
-    [InlineData("Orleans.Replication", "Orleans.Replication.Abstractions,Orleans.Replication.Libp2p,Orleans.Replication.Raft")]
+    [InlineData("Orleans.Replication.Values", "Orleans.Replication.Abstractions")]
+    [InlineData(
+        "Orleans.Replication", "Orleans.Replication.Abstractions,Orleans.Replication.Libp2p,Orleans.Replication.Raft,Orleans.Replication.Values")]
     [InlineData("Orleans.Replication.Raft.Libp2p", "Orleans.Replication.Libp2p,Orleans.Replication.Raft")]
     [InlineData("Orleans.Replication.AdoNet", "Orleans.Replication")]
     [InlineData("Orleans.Replication.AzureStorage", "Orleans.Replication")]
@@ -43,6 +45,20 @@ public sealed class LayeringTests
         var references = References(project, "PackageReference").Where(id => id.StartsWith("Microsoft.Orleans", StringComparison.Ordinal));
         Assert.Empty(references.Except(allowed.Split(',')));
     }
+
+    [Fact]
+    public void The_values_know_no_group_and_no_silo()
+    {
+        var used = SiloPackage.Values.GetReferencedAssemblies().Select(assembly => assembly.Name!).ToList();
+
+        Assert.Equal(["Orleans.Replication.Abstractions"], used.Where(name => name.StartsWith("Orleans.Replication", StringComparison.Ordinal)));
+        Assert.DoesNotContain(typeof(Silo).Assembly.GetName().Name, used);
+    }
+
+    /// <summary>The package lists only the dependencies of the project that it is made from.</summary>
+    [Fact]
+    public void The_silo_package_brings_each_package_that_the_values_need() => Assert.Empty(
+        References("Orleans.Replication.Values", "PackageReference").Except(References("Orleans.Replication", "PackageReference")));
 
     [Theory]
     [InlineData("Compile")]

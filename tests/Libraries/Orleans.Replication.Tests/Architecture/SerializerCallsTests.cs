@@ -18,6 +18,9 @@ public sealed class SerializerCallsTests
         nameof(JsonGrainStorageSerializer), nameof(OrleansGrainStorageSerializer),
     ];
 
+    private static IEnumerable<ModuleDefinition> Modules =>
+        SiloPackage.Assemblies.Select(assembly => ModuleDefinition.ReadModule(new MemoryStream(File.ReadAllBytes(assembly.Location))));
+
     [Fact]
     public void Only_the_codec_calls_the_serializer_of_a_provider() =>
         PackageLayers.AssertOnly(CallersOf(Serializers), nameof(ValueCodec), nameof(JsonDefaults));
@@ -29,8 +32,7 @@ public sealed class SerializerCallsTests
     [Fact]
     public void Only_the_decoder_reads_binary_values()
     {
-        using var module = ModuleDefinition.ReadModule(typeof(ProviderValues).Assembly.Location);
-        var reads = module.GetMemberReferences()
+        var reads = Modules.SelectMany(module => module.GetMemberReferences())
             .Where(called => called is { Name: "Deserialize", DeclaringType.Namespace: "Orleans.Serialization" });
         Assert.Empty(reads.Select(called => called.FullName));
     }
@@ -38,9 +40,8 @@ public sealed class SerializerCallsTests
     /// <summary>The other types that call a method of these, also from lambdas and state machines.</summary>
     private static HashSet<string> CallersOf(params string[] types)
     {
-        using var module = ModuleDefinition.ReadModule(typeof(ProviderValues).Assembly.Location);
         var callers =
-            from method in module.GetTypes().SelectMany(type => type.Methods)
+            from method in Modules.SelectMany(module => module.GetTypes()).SelectMany(type => type.Methods)
             where method.HasBody
             from called in method.Body.Instructions.Select(instruction => instruction.Operand).OfType<MethodReference>()
             where called.Name != ".ctor" && types.Contains(called.DeclaringType.Name)

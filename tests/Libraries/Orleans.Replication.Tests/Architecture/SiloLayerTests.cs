@@ -13,9 +13,7 @@ public sealed class SiloLayerTests
         "Network/Rpc", "Network/Transport",
         "Groups/Tables", "Groups/States", "Groups/Catalog", "Groups/ReadLeases",
         "Groups", "Groups/Collections", "Groups/Messages", "Groups/Access",
-        "Serialization/Classes", "Serialization/Binary", "Serialization/Shapes", "Serialization/RoundTrips", "Serialization/Kept",
-        "Serialization/States", "Serialization/Json", "Serialization/TypeNames", "Serialization/Values", "Serialization/Contracts",
-        "Serialization/Builds",
+        "Serialization",
         "Cluster/Messages", "Cluster/Identity", "Cluster/Sites", "Cluster/Discovery", "Cluster/Shards", "Cluster/Joining",
         "Cluster/Backups/Restores", "Cluster/Contracts", "Cluster/Catalog",
         "Cluster/Backups", "Cluster/Migrations", "Cluster/Backups/Schedule", "Cluster/Moves", "Cluster/Leaving",
@@ -23,8 +21,16 @@ public sealed class SiloLayerTests
         "ProviderSupport", "Jobs", "Data", "Providers/*",
         "Hosting/Health", "Hosting");
 
+    private static readonly PackageLayers Values = new(
+        SiloPackage.Values,
+        "Common", "Internals", "Classes", "Binary", "Shapes", "RoundTrips", "Kept", "States", "Json", "TypeNames", "Values", "Contracts",
+        "Builds", "Data");
+
     [Fact]
-    public void Each_folder_is_a_layer() => AssertOnly(Layers.FoldersWithoutLayer());
+    public void Each_folder_is_a_layer() => AssertOnly(Layers.FoldersWithoutLayer().Concat(Values.FoldersWithoutLayer()));
+
+    [Fact]
+    public void The_code_for_values_uses_no_higher_layer() => AssertOnly(Values.UpwardReferences());
 
     [Fact]
     public void Code_uses_no_higher_layer_and_no_other_provider() => AssertOnly(
@@ -60,5 +66,5 @@ public sealed class SiloLayerTests
     public void Internal_types_have_the_namespace_of_their_folder() => AssertOnly(
         Layers.FilesInWrongNamespace(),
         // Orleans sends the full names of these exceptions to other silos, which may run an earlier release.
-        "Model/UnreadableStateException.cs", "Network/Rpc/RpcExceptions.cs");
+        "Network/Rpc/RpcExceptions.cs");
 }

@@ -1,7 +1,13 @@
 using System.Reflection;
+using System.Text;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using Orleans.Replication.Libp2p;
+using Orleans.Replication.Tables;
+using Orleans.Replication.Tests.Architecture;
 using Orleans.Replication.Tests.Silos;
+using Orleans.Serialization;
 
 namespace Orleans.Replication.Tests.Compatibility;
 
@@ -9,8 +15,6 @@ namespace Orleans.Replication.Tests.Compatibility;
 public sealed class ReleasedNamesTests
 {
     private const BindingFlags AllInstance = BindingFlags.Instance | BindingFlags.Public | BindingFlags.NonPublic;
-
-    private static readonly Assembly Package = typeof(IReplicationHost).Assembly;
 
     [Theory]
     [InlineData(typeof(IReplicationHost), "Orleans.Replication.Rpc.ReplicaElsewhereException")]
@@ -29,10 +33,26 @@ public sealed class ReleasedNamesTests
     public void An_exception_that_a_grain_call_can_carry_has_its_released_name(Type inPackage, string name) =>
         Assert.NotNull(inPackage.Assembly.GetType(name));
 
+    /// <summary>A silo of release 0.9.0 does not have that assembly.</summary>
+    [Fact]
+    public void An_exception_of_the_values_is_sent_without_the_name_of_their_assembly()
+    {
+        using var folder = new TestFolder();
+        using var silo = new HostBuilder()
+            .UseOrleans(silo => silo.UseRaftClustering().AddRaftReplication(options => options.DataDirectory = folder.Sub("silo")))
+            .Build();
+        var serializer = silo.Services.GetRequiredService<Serializer>();
+
+        var sent = serializer.SerializeToArray<Exception>(new UnreadableStateException("Malformed."));
+
+        Assert.DoesNotContain(SiloPackage.Values.GetName().Name!, Encoding.UTF8.GetString(sent), StringComparison.Ordinal);
+        Assert.Contains("Malformed.", serializer.Deserialize<Exception>(sent)!.Message, StringComparison.Ordinal);
+    }
+
     [Fact]
     public void Internal_types_that_Orleans_serializes_have_an_alias()
     {
-        var serialized = Package.GetTypes()
+        var serialized = SiloPackage.Types
             .Where(type => !type.IsVisible && !type.IsAssignableTo(typeof(Orleans.Runtime.GrainReference)))
             .Where(type => type.IsDefined(typeof(GenerateSerializerAttribute), inherit: false) || type.IsAssignableTo(typeof(IAddressable)))
             .ToList();
@@ -46,7 +66,7 @@ public sealed class ReleasedNamesTests
 
     [Fact]
     public void No_logger_takes_its_category_from_an_internal_type() => Assert.Empty(
-        from type in Package.GetTypes()
+        from type in SiloPackage.Types
         from parameter in type.GetConstructors(AllInstance).SelectMany(constructor => constructor.GetParameters())
         where parameter.ParameterType.IsAssignableTo(typeof(ILogger)) && !parameter.ParameterType.IsVisible
         select type);
