@@ -110,7 +110,7 @@ public sealed class LateWriteTests : IClassFixture<GroupOfOne>
         var next = await ReadAsync(GrainStorage(caller: _grain));
 
         Assert.Equal(CommandStatus.VersionMismatch, await Link.DeliverAsync());
-        var seen = await ReadAsync(GrainStorage(caller: null));
+        var seen = await ReadAsync(GrainStorage(caller: GrainId.Create("reader", "other")));
         Assert.Equal((next.ETag, committed > 0, committed), (seen.ETag, seen.RecordExists, seen.State!.CommittedSequenceId));
         await storage.WriteStateAsync("vault", _grain, next, Stop);
     }
@@ -135,16 +135,16 @@ public sealed class LateWriteTests : IClassFixture<GroupOfOne>
     private RaftTransactionalStateStorage<Vault> Transactional() => new RaftTransactionalStateStorageFactory(
         "bank", new(Serializer), _ => _client, SiloServices.Serializer).Create<Vault>("vault", _grain);
 
-    private RaftGrainStorage GrainStorage(GrainId? caller) => new(new StateRecords(
+    private RaftGrainStorage GrainStorage(GrainId caller) => new(new StateRecords(
         "bank",
         new() { GrainStorageSerializer = Serializer },
         new(Serializer),
         _ => _client,
         _member.Services.GetRequiredService<IActivatorProvider>(),
-        NullLogger.Instance)
+        NullLogger.Instance))
     {
-        Caller = () => caller,
-    });
+        Contexts = new RunningGrain(caller),
+    };
 
     private async Task<GrainState<TransactionalStateRecord<Vault>>> ReadAsync(RaftGrainStorage storage)
     {
@@ -184,6 +184,32 @@ public sealed class LateWriteTests : IClassFixture<GroupOfOne>
             (var before, BeforeNext) = (BeforeNext, null);
             await (before?.Invoke(command) ?? Task.CompletedTask);
             return await Group.ProposeAsync(command, Stop);
+        }
+    }
+
+    /// <summary>An activation that has an id, and no components.</summary>
+    public class BareActivation : DispatchProxy
+    {
+        public GrainId Grain { get; set; }
+
+        protected override object? Invoke(MethodInfo? targetMethod, object?[]? args) => targetMethod!.Name switch
+        {
+            "get_GrainId" => Grain,
+            "get_Deactivated" => Task.CompletedTask,
+            _ => null,
+        };
+    }
+
+    private sealed class RunningGrain(GrainId grain) : IGrainContextAccessor
+    {
+        public IGrainContext GrainContext
+        {
+            get
+            {
+                var activation = DispatchProxy.Create<IGrainContext, BareActivation>();
+                ((BareActivation)activation).Grain = grain;
+                return activation;
+            }
         }
     }
 }

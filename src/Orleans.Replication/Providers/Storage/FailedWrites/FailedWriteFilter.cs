@@ -3,6 +3,7 @@ using System.Collections.Immutable;
 using System.Runtime.CompilerServices;
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Internals;
+using Orleans.Replication.Providers.Storage.Migrations;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Providers.Storage.FailedWrites;
@@ -15,15 +16,15 @@ namespace Orleans.Replication.Providers.Storage.FailedWrites;
 /// <remarks>
 /// The state is never rolled back. A grain that repeats its write would then store the former value, and report success.
 /// </remarks>
-internal sealed class FailedWriteFilter : IIncomingGrainCallFilter
+internal sealed class FailedWriteFilter(IServiceProvider services) : IIncomingGrainCallFilter
 {
-    private readonly AsyncLocal<Action<FailedWrite>?> _current = new();
+    private readonly AsyncLocal<Call?> _current = new();
+
+    /// <summary>Whether the grains of a type have a state. The calls of the others pass unwatched.</summary>
+    private readonly ConcurrentDictionary<GrainType, bool> _hasState = new();
 
     /// <summary>The streamed calls of an activation that have a failed write, and have not ended yet.</summary>
     private readonly ConditionalWeakTable<IGrainContext, ConcurrentDictionary<Guid, Call>> _streamed = [];
-
-    // An entry ends with its key, or when its note ends.
-    private readonly ConditionalWeakTable<object, FailedWrite> _byState = [];
 
     /// <summary>The calls of a reentrant grain can share a write that another call or a timer has started.</summary>
     private readonly ConditionalWeakTable<Exception, FailedWrite> _byError = [];
@@ -41,32 +42,30 @@ internal sealed class FailedWriteFilter : IIncomingGrainCallFilter
         services.Insert(0, ServiceDescriptor.Singleton<IIncomingGrainCallFilter>(all => all.GetRequiredService<FailedWriteFilter>()));
     }
 
+    /// <summary>Watches the further calls of a grain type. A grain can use a provider without declaring a state.</summary>
+    public void Watch(GrainType type)
+    {
+        if (!_hasState.GetValueOrDefault(type))
+            _hasState[type] = true;
+    }
+
     /// <summary>Notes a write or a clear that has failed.</summary>
     /// <returns>Null for a transactional state or a journal. Orleans repairs their memory itself.</returns>
     public FailedWrite? NoteFailure<T>(GrainId grain, IGrainState<T> state, Exception error)
     {
         if (TransactionFence.Guards(typeof(T)) || typeof(T).Namespace?.StartsWith("Orleans.EventSourcing", StringComparison.Ordinal) == true)
             return null;
-        var note = _byState.GetValue(state, _ => new(grain, etag => state.ETag = etag));
+        var note = LoadedState<T>.Of(state).OnFailure(grain);
         _byError.AddOrUpdate(error, note);
-        _current.Value?.Invoke(note);
+        _current.Value?.Add(note);
         return note;
-    }
-
-    /// <summary>Notes a read, a write or a clear that has succeeded.</summary>
-    public void NoteSuccess<T>(IGrainState<T> state)
-    {
-        if (!_byState.TryGetValue(state, out var note))
-            return;
-        note.End();
-        _byState.Remove(state);
     }
 
     /// <inheritdoc/>
     /// <remarks>The tick of a timer has no caller that could rely on its error, and the next tick may save the state.</remarks>
     public Task Invoke(IIncomingGrainCallContext context)
     {
-        if (context.Grain is SystemTarget || context.TargetId.IsClient() || TimerTicks.IsTick(context))
+        if (context.Grain is SystemTarget || context.TargetId.IsClient() || !HasState(context.TargetId.Type) || TimerTicks.IsTick(context))
             return context.Invoke();
         return StreamedCalls.FindEnumeration(context) is { } enumeration ? WatchStepAsync(context, enumeration) : WatchAsync(context);
     }
@@ -82,10 +81,14 @@ internal sealed class FailedWriteFilter : IIncomingGrainCallFilter
         context.TargetContext.Deactivate(new(DeactivationReasonCode.ApplicationError, "A state has a change that is not stored."));
     }
 
+    /// <remarks>A grain that has migrated to this silo gets calls without a read. So the declarations of its class count too.</remarks>
+    private bool HasState(GrainType type) =>
+        _hasState.GetOrAdd(type, static (one, all) => all.GetService<IStateDeclarations>()?.Of(one).Any() != false, services);
+
     private async Task WatchAsync(IIncomingGrainCallContext context)
     {
         var call = new Call();
-        _current.Value = call.Add;
+        _current.Value = call;
         try
         {
             await context.Invoke().ConfigureAwait(true);
@@ -110,7 +113,7 @@ internal sealed class FailedWriteFilter : IIncomingGrainCallFilter
     private async Task WatchStepAsync(IIncomingGrainCallContext context, Guid enumeration)
     {
         var activation = context.TargetContext;
-        _current.Value = note => _streamed.GetOrCreateValue(activation).GetOrAdd(enumeration, _ => new()).Add(note);
+        _current.Value = new(() => _streamed.GetOrCreateValue(activation).GetOrAdd(enumeration, _ => new()));
         try
         {
             await context.Invoke().ConfigureAwait(true);
@@ -152,11 +155,12 @@ internal sealed class FailedWriteFilter : IIncomingGrainCallFilter
     }
 
     /// <summary>The failed writes of one call. Work that outlasts the call adds none.</summary>
-    private sealed class Call
+    /// <param name="whole">For a step of a streamed call: returns that call, which gets the failed writes.</param>
+    private sealed class Call(Func<Call>? whole = null)
     {
         private ImmutableHashSet<FailedWrite>? _notes = [];
 
-        public void Add(FailedWrite note) => ImmutableInterlocked.Update(ref _notes, notes => notes?.Add(note));
+        public void Add(FailedWrite note) => ImmutableInterlocked.Update(ref (whole?.Invoke() ?? this)._notes, notes => notes?.Add(note));
 
         public FailedWrite[] End() => Interlocked.Exchange(ref _notes, null) is { IsEmpty: false } notes ? [.. notes] : [];
     }

@@ -19,7 +19,7 @@ internal sealed class RefusedValues(StateRecords records, IEnumerable<StateIndex
     {
         try
         {
-            var (present, _) = await records.EncodeAsync(state.Name, state.Grain, value, CancellationToken.None).ConfigureAwait(true);
+            var (present, _) = await records.EncodeAsync(state, value, CancellationToken.None).ConfigureAwait(true);
             var bytes = GrainStorageTable.Key(records.Name, state.Grain, state.Name).Length + present.Length;
             if (present.Span.SequenceEqual(refused.Span) || bytes > options.Value.MaxCommandBytes)
                 return true;
@@ -29,8 +29,7 @@ internal sealed class RefusedValues(StateRecords records, IEnumerable<StateIndex
             if (error is not DuplicateKeyException duplicate || keys.Keys.FirstOrDefault(one => one.Name == duplicate.Index) is not { } unique)
                 return false;
             var former = new GrainState<T>();
-            await records.LoadAsync(state.Name, state.Grain, new(refused, version: 1), fenced: null, former, CancellationToken.None)
-                .ConfigureAwait(true);
+            await records.LoadAsync(state, new(refused, version: 1), former, CancellationToken.None).ConfigureAwait(true);
             return keys[unique].IsSupersetOf(KeysOf(unique, state, former.State));
         }
         catch (Exception failure) when (failure is not OutOfMemoryException)

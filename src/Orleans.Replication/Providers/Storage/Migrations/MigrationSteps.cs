@@ -99,7 +99,7 @@ internal sealed class MigrationSteps(StateRecords records, StateMoves moves, Old
         var hasRow = await NeedsTombstoneAsync(state, CancellationToken.None).ConfigureAwait(false);
         var record = hasRow ? GrainRecord.Tombstone : GrainRecord.Deletion;
         var etag = VersionETag.Format(version);
-        await records.ChangeAsync("clear", state.Name, state.Grain, record, etag).ConfigureAwait(false);
+        await records.ChangeAsync("clear", state, record, etag).ConfigureAwait(false);
         if (hasRow)
             await DropPayloadAsync(state).ConfigureAwait(false);
     }

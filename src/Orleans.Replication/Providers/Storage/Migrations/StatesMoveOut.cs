@@ -259,7 +259,7 @@ internal sealed class StatesMoveOut(IServiceProvider services, StateMoves moves,
         {
             var read = new GrainState<T>();
             var record = await own.FindAsync(state.Grain, state.Name, cancellationToken).ConfigureAwait(false);
-            await own.LoadAsync(state.Name, state.Grain, record, fenced: null, read, cancellationToken).ConfigureAwait(false);
+            await own.LoadAsync(state, record, read, cancellationToken).ConfigureAwait(false);
             return read;
         }
 
