@@ -163,15 +163,16 @@ internal sealed partial class DataRequests(
                 .ConfigureAwait(false);
         foreach (var same in entries.GroupBy(entry => entry.Place.Layout))
             await same.Key.PrepareLoadAsync(same, request.Writes, services, cancellationToken).ConfigureAwait(false);
-        var import = new EntryImport(request, reader, writer, services);
-        var (reply, changes) = (new DataReply(), new EntryChanges(moves, routes, services));
-        var whole = entries.FindAll(entry => request.Writes && entry.Head is not null);
-        await changes.ReplaceAsync(whole.Select(entry => (entry.Id, import.ExpectedOf(entry))), WriteAsync)
-            .ConfigureAwait(false);
-        var written = whole.Count - import.Unwritten.Count(entry => entry.Head is not null);
-        if (request.Writes && written < entries.Count)
-            call.Summary = $"{written} written of {call.Summary}";
-        (reply.Import.Ambiguous, reply.MayBeActive) = (decoder.Ambiguous, changes.MayBeActive);
+        var context = new ImportContext(request, reader, writer, new(moves, routes, services), services);
+        var running = request.IfUnchanged ? ConditionalImport.RunAsync(context, entries, cancellationToken)
+            : request.HasEtag ? EntryPut.RunAsync(context, entries, cancellationToken)
+            : EntryImport.RunAsync(context, entries, cancellationToken);
+        var (imported, accepted) = await running.ConfigureAwait(false);
+        var whole = accepted.FindAll(entry => entry.Head is not null);
+        if (request.Writes && whole.Count < entries.Count)
+            call.Summary = $"{whole.Count} written of {call.Summary}";
+        imported.Ambiguous = decoder.Ambiguous;
+        var reply = new DataReply { Import = imported, MayBeActive = context.Changes.MayBeActive };
         if (!request.Writes && entries.Find(entry => entry.IsUntyped) is { } untyped)
             reply.Advice = NameAdvice.For(reader.Map, untyped.Id);
         if (request is { Writes: true, HasEtag: true } && entries is [{ Head: not null } put])
@@ -180,22 +181,7 @@ internal sealed partial class DataRequests(
             reply.Changed = put.Id.ToString();
         }
 
-        return (reply, import.PlanOf(entries));
-
-        async Task WriteAsync(Action<EntryId> stays)
-        {
-            try
-            {
-                reply.Import = await import.RunAsync(entries, cancellationToken).ConfigureAwait(false);
-            }
-            finally
-            {
-                // A file can have an entry twice.
-                var stored = whole.ExceptBy(import.Unwritten.Select(entry => entry.Line), entry => entry.Line);
-                foreach (var entry in import.Unwritten.Select(entry => entry.Id).Except(stored.Select(entry => entry.Id)))
-                    stays(entry);
-            }
-        }
+        return (reply, whole.Select(entry => new PlannedChange(entry.Place, entry.Head)));
     }
 
     private async Task<DataReply> DeleteAsync(
@@ -247,7 +233,7 @@ internal sealed partial class DataRequests(
             .ConfigureAwait(false) is [])
         {
             var now = await writer.FindAsync(deletion.Place, cancellationToken).ConfigureAwait(false);
-            throw EntryImport.Conflict(entry, now?.Version ?? 0, request.Etag);
+            throw EntryPut.Conflict(entry, now?.Version ?? 0, request.Etag);
         }
 
         LogChanged(peer, "deleted", entry);

@@ -1,32 +1,27 @@
-using System.Collections.Concurrent;
-using Orleans.Replication.Cluster.Messages;
-using Orleans.Replication.Groups;
+using Google.Protobuf;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Network.Rpc;
-using Orleans.Replication.Raft.Model;
 
 namespace Orleans.Replication.Data;
 
-/// <summary>Checks or writes one batch of <c>import</c> or <c>state put</c>. The silo keeps nothing between batches.</summary>
-internal sealed class EntryImport(ImportRequest request, EntryReader reader, EntryWriter writer, IServiceProvider services)
+/// <summary><c>import</c>: checks or writes one batch. An entry that exists stays, unless the request overwrites.</summary>
+internal static class EntryImport
 {
-    /// <summary>The number of entries with parts that are written at the same time.</summary>
-    private const int MaxParallel = 16;
+    public static async Task<ImportResult> RunAsync(ImportContext context, List<DecodedEntry> entries, CancellationToken cancellationToken)
+    {
+        var request = context.Request;
+        var batch = new ImportBatch(context, _ => request.Overwrites ? null : 0);
+        if (request.Writes)
+            await batch.WriteAsync(entries, cancellationToken).ConfigureAwait(false);
+        else if (!request.Overwrites)
+            await batch.FindExistingAsync(entries, cancellationToken).ConfigureAwait(false);
+        return new(batch.CreateReply(entries), batch.WithoutExisting(entries));
+    }
+}
 
-    private readonly ConcurrentBag<DecodedEntry> _existing = [];
-    private readonly HashSet<DecodedEntry> _same = new(ReferenceEqualityComparer.Instance);
-    private readonly PartsComparison _parts = new(reader, request.PartsDigest);
-    private readonly ConcurrentBag<DecodedEntry> _withoutHolders = [];
-    private readonly Dictionary<(string Provider, Runtime.GrainType Type, string Name), TokenMerge?> _merges = [];
-
-    /// <summary>The staged copy of the entry that continues in the next batch.</summary>
-    private long _openCopy;
-
-    /// <summary>The entries that exist, have another etag, or have the value of their line already.</summary>
-    public IEnumerable<DecodedEntry> Unwritten => _existing.Concat(_same);
-
-    private bool MayReplace => request.IfUnchanged || request.Overwrites || request.Etag != 0;
-
+/// <summary><c>state put</c>: checks or writes one entry, which must have the etag of the request. A large one takes several batches.</summary>
+internal static class EntryPut
+{
     public static RpcException Conflict(EntryId entry, long found, long expected, string advice = "") => new(
         FailureKind.Rejected,
         found == 0
@@ -34,198 +29,108 @@ internal sealed class EntryImport(ImportRequest request, EntryReader reader, Ent
             : $"{entry} has the etag {found}, but {(expected == 0 ? "none" : VersionETag.Format(expected))} was given. "
                 + "Look at it with 'state get', and use its current etag.");
 
-    /// <summary>Returns the version that an entry must have; 0 if it must not exist; null for any.</summary>
-    /// <remarks>The etag of a large entry arrives with its last batch. No grain sees the earlier ones.</remarks>
-    public long? ExpectedOf(DecodedEntry entry) => request.IfUnchanged ? (entry.Head is null ? null : entry.ETag)
-        : request.Overwrites ? null
-        : request.Etag;
-
-    /// <summary>Follows a check. Returns the changes that the same request would make if it wrote.</summary>
-    public IEnumerable<PlannedChange> PlanOf(List<DecodedEntry> entries)
+    /// <exception cref="RpcException">The entry has another etag.</exception>
+    public static async Task<ImportResult> RunAsync(ImportContext context, List<DecodedEntry> entries, CancellationToken cancellationToken)
     {
-        // The entry of a put exists, and the check has compared its etag.
-        var staying = request.HasEtag ? [] : Unwritten;
-        return entries.ExceptBy(staying.Select(entry => entry.Line), entry => entry.Line)
-            .Where(entry => entry.Head is not null).Select(entry => new PlannedChange(entry.Place, entry.Head));
-    }
-
-    /// <exception cref="RpcException">An entry does not have the etag of the request.</exception>
-    public async Task<ImportReply> RunAsync(List<DecodedEntry> entries, CancellationToken cancellationToken)
-    {
-        var due = request.IfUnchanged ? await SiftAsync(entries, cancellationToken).ConfigureAwait(false) : entries;
+        var request = context.Request;
+        var batch = new ImportBatch(context, _ => request.Etag);
+        long? found = null;
         if (request.Writes)
-            await WriteAsync(due, cancellationToken).ConfigureAwait(false);
-        else if (!request.Overwrites && !request.IfUnchanged)
-            await FindExistingAsync(entries, cancellationToken).ConfigureAwait(false);
-
-        var reply = new ImportReply
         {
-            Existing = Count(_existing.Where(entry => entry.Head is not null)),
-            Untyped = Count(entries.Where(entry => entry.IsUntyped)),
-            WithoutHolders = Count(_withoutHolders),
-            Groups = { entries.Select(entry => entry.Place.Group).Distinct() },
-            Copy = _openCopy,
-            Changed = { _existing.Where(_ => request.IfUnchanged).OrderBy(entry => entry.Line).Select(entry => Count([entry])) },
-            Same = _same.Count,
-            SkipsRest = _existing.Any(entry => entry.Head is null),
-        };
-
-        if (request.IfUnchanged && entries is [.., { Head: null } open])
-            reply.PartsDigest = Google.Protobuf.ByteString.CopyFrom(_parts.DigestOf(open));
-
-        // A large entry is counted with its last batch, but only this one has its name.
-        if (reply is { SkipsRest: true, Existing: null or { Count: 0 } })
-            reply.Existing = new() { First = _existing.First().Id.ToString() };
-        if (entries.FindAll(entry => entry.Doubt is not null) is [var first, ..] doubtful)
-            reply.Doubtful = new() { Count = doubtful.Count, FirstLine = first.Line, First = first.Doubt };
-        if (request.HasEtag && entries is [var only]
-            && (request.Writes ? only.Head is not null || reply.SkipsRest : only.PartsBefore == 0))
+            await batch.WriteAsync(entries, cancellationToken, ReadBackAsync).ConfigureAwait(false);
+        }
+        else
         {
-            reply.Etag = await ReadETagAsync(only, cancellationToken).ConfigureAwait(false);
-            if (request.Writes ? !_existing.IsEmpty : reply.Etag != request.Etag)
-                throw Conflict(only.Id, reply.Etag, request.Etag, NameAdvice.For(reader.Map, only.Id));
+            await batch.FindExistingAsync(entries, cancellationToken).ConfigureAwait(false);
+            if (entries is [{ PartsBefore: 0 }])
+                found = await ReadETagAsync().ConfigureAwait(false);
         }
 
-        return reply;
-    }
+        if (found is { } etag && (request.Writes ? !batch.Existing.IsEmpty : etag != request.Etag))
+            throw Conflict(entries[0].Id, etag, request.Etag, NameAdvice.For(context.Reader.Map, entries[0].Id));
+        var reply = batch.CreateReply(entries);
+        reply.Etag = found ?? 0;
+        return new(reply, entries);
 
-    private static CountedEntries Count(IEnumerable<DecodedEntry> entries) => entries.MinBy(entry => entry.Line) is { } first
-        ? new() { Count = entries.Count(), FirstLine = first.Line, First = first.Id.ToString() }
-        : new();
+        async Task<long> ReadETagAsync() =>
+            (await context.Writer.FindAsync(entries[0].Place, cancellationToken).ConfigureAwait(false))?.Version ?? 0;
 
-    private async Task<long> ReadETagAsync(DecodedEntry entry, CancellationToken cancellationToken)
-    {
-        try
+        async Task ReadBackAsync()
         {
-            return (await writer.FindAsync(entry.Place, cancellationToken).ConfigureAwait(false))?.Version ?? 0;
-        }
-        catch (ReplicationException) when (request.Writes && _existing.IsEmpty)
-        {
-            // The error of the read says that nothing was written.
-            throw new RpcException(FailureKind.Rejected, $"{entry.Id} was stored, but its new etag could not be read.");
+            try
+            {
+                if (entries is [var only] && (only.Head is not null || !batch.Existing.IsEmpty))
+                    found = await ReadETagAsync().ConfigureAwait(false);
+            }
+            catch (ReplicationException) when (batch.Existing.IsEmpty)
+            {
+                // The error of the read says that nothing was written.
+                throw new RpcException(FailureKind.Rejected, $"{entries[0].Id} was stored, but its new etag could not be read.");
+            }
         }
     }
+}
 
-    /// <summary>Returns the entries that still have their etag, and whose line would change them.</summary>
-    private async Task<List<DecodedEntry>> SiftAsync(List<DecodedEntry> entries, CancellationToken cancellationToken)
+/// <summary>
+/// <c>state revert</c> and <c>import --if-unchanged</c>: checks or writes the entries that still have the etag of their line, and that
+/// the line would change.
+/// </summary>
+internal static class ConditionalImport
+{
+    /// <remarks>The etag of a large entry arrives with its last batch. No grain sees the earlier ones.</remarks>
+    public static long? ExpectedOf(DecodedEntry entry) => entry.Head is null ? null : entry.ETag;
+
+    public static async Task<ImportResult> RunAsync(ImportContext context, List<DecodedEntry> entries, CancellationToken cancellationToken)
     {
+        var request = context.Request;
+        var batch = new ImportBatch(context, ExpectedOf);
+        var parts = new PartsComparison(context.Reader, request.PartsDigest);
+        HashSet<DecodedEntry> same = new(ReferenceEqualityComparer.Instance);
+
         // The last batch of a large entry must go on to its write, which drops the staged copy after a conflict.
-        var judged = entries.Where(entry => entry.Head is not null && !(request.Writes && entry.PartsBefore > 0))
-            .ToLookup(entry => entry.Id);
+        var judged = entries.Where(entry => entry.Head is not null && !(request.Writes && entry.PartsBefore > 0)).ToLookup(entry => entry.Id);
         Dictionary<EntryId, long> versions = [];
-        var heads = reader.FindHeadsAsync(judged.Select(same => same.Key), withValues: true, cancellationToken);
+        var heads = context.Reader.FindHeadsAsync(judged.Select(lines => lines.Key), withValues: true, cancellationToken);
         await foreach (var (id, layout, _, head) in heads.ConfigureAwait(false))
         {
             versions[id] = head.Version;
-            _same.UnionWith(
-                judged[id].Where(entry => !layout.HasParts && head.Value.Span.SequenceEqual(entry.Head!.Value.Span)));
+            same.UnionWith(judged[id].Where(entry => !layout.HasParts && head.Value.Span.SequenceEqual(entry.Head!.Value.Span)));
         }
 
         // A revert has compared its entries already.
         if (!request.FromBackup)
-            await FindUneditedAsync(entries, cancellationToken).ConfigureAwait(false);
-        foreach (var entry in judged.SelectMany(same => same))
+            await FindUneditedAsync(context, parts, entries, same, cancellationToken).ConfigureAwait(false);
+        foreach (var entry in judged.SelectMany(lines => lines))
         {
-            if (!_same.Contains(entry) && versions.GetValueOrDefault(entry.Id) != entry.ETag)
-                _existing.Add(entry);
+            if (!same.Contains(entry) && versions.GetValueOrDefault(entry.Id) != entry.ETag)
+                batch.Existing.Add(entry);
         }
 
-        return [.. entries.ExceptBy(Unwritten.Select(entry => entry.Line), entry => entry.Line)];
+        var due = batch.WithoutExisting(entries.Where(entry => !same.Contains(entry)));
+        if (request.Writes)
+            await batch.WriteAsync(due, cancellationToken).ConfigureAwait(false);
+        var reply = batch.CreateReply(entries);
+        reply.Same = same.Count;
+        reply.Changed.AddRange(batch.Existing.OrderBy(entry => entry.Line).Select(entry => ImportBatch.Count([entry])));
+        if (entries is [.., { Head: null } open])
+            reply.PartsDigest = ByteString.CopyFrom(parts.DigestOf(open));
+        return new(reply, batch.WithoutExisting(due));
     }
 
     /// <summary>Finds the entries with parts that are stored as their lines have them.</summary>
-    private Task FindUneditedAsync(List<DecodedEntry> entries, CancellationToken cancellationToken)
+    private static Task FindUneditedAsync(
+        ImportContext context, PartsComparison parts, List<DecodedEntry> entries, HashSet<DecodedEntry> same, CancellationToken cancellationToken)
     {
-        var limits = new ParallelOptions { MaxDegreeOfParallelism = MaxParallel, CancellationToken = cancellationToken };
+        var limits = new ParallelOptions { MaxDegreeOfParallelism = ImportBatch.MaxParallel, CancellationToken = cancellationToken };
         var ended = entries.Where(entry => entry is { Head: not null, Place.Layout.HasParts: true });
         return Parallel.ForEachAsync(ended, limits, async (entry, stop) =>
         {
-            if (!await _parts.IsStoredAsync(entry, stop).ConfigureAwait(false))
+            if (!await parts.IsStoredAsync(entry, stop).ConfigureAwait(false))
                 return;
-            lock (_same)
-                _same.Add(entry);
-            if (entry.PartsBefore > 0 && request is { Writes: true, Copy: not 0 })
-                await writer.AbandonAsync(entry.Place, request.Copy).ConfigureAwait(false);
+            lock (same)
+                same.Add(entry);
+            if (entry.PartsBefore > 0 && context.Request is { Writes: true, Copy: not 0 })
+                await context.Writer.AbandonAsync(entry.Place, context.Request.Copy).ConfigureAwait(false);
         });
-    }
-
-    private async Task FindExistingAsync(List<DecodedEntry> entries, CancellationToken cancellationToken)
-    {
-        foreach (var same in entries.GroupBy(entry => (entry.Place.Group, entry.Place.Layout.Table)))
-        {
-            var (group, table) = same.Key;
-            var heads = same.OrderBy(entry => (ReadOnlyMemory<byte>)entry.Place.Head, EntryReader.ByBytes).ToList();
-
-            // In an empty cluster, one seek answers for all.
-            var all = new RecordRange(heads[0].Place.Head, RecordRange.Key(heads[^1].Place.Head).End);
-            if (await reader.SeekAsync(group, table, all, cancellationToken).ConfigureAwait(false) is null)
-                continue;
-            var found = await reader.FindAsync(
-                group, table, heads.Select(entry => entry.Place.Head), withValues: false, cancellationToken)
-                .Select(record => record.Key).ToListAsync(cancellationToken).ConfigureAwait(false);
-            foreach (var entry in heads.Where(entry => found.BinarySearch(entry.Place.Head, EntryReader.ByBytes) >= 0))
-                _existing.Add(entry);
-        }
-    }
-
-    private async Task WriteAsync(List<DecodedEntry> entries, CancellationToken cancellationToken)
-    {
-        var limits = new ParallelOptions { MaxDegreeOfParallelism = MaxParallel, CancellationToken = cancellationToken };
-        var byNeed = entries.ToLookup(entry => entry.Place.Layout.HasParts || TokensOf(entry) is not null);
-        var alone = byNeed[true].Select(entry => (Entry: entry, Merge: TokensOf(entry))).ToList();
-        await Parallel.ForEachAsync(byNeed[false].GroupBy(entry => entry.Place.Group), limits, LoadAsync).ConfigureAwait(false);
-        await Parallel.ForEachAsync(alone, limits, (one, stop) => WriteAloneAsync(one.Entry, one.Merge, stop)).ConfigureAwait(false);
-    }
-
-    /// <summary>Writes entries of one record each, many in a command.</summary>
-    private async ValueTask LoadAsync(IGrouping<string, DecodedEntry> entries, CancellationToken cancellationToken)
-    {
-        // Memory is equal only to itself, so an entry that the file has twice has two keys here.
-        var byKey = entries.ToDictionary(entry => (ReadOnlyMemory<byte>)entry.Place.Head);
-        var load = writer.CreateLoad(entries.Key, skipped => _existing.Add(byKey[skipped.Key]));
-        foreach (var entry in entries.OrderBy(entry => entry.Place.Layout.Table, StringComparer.Ordinal))
-        {
-            var record = new LoadedRecord(entry.Place.Head, entry.Head, 0, ExpectedOf(entry));
-            await load.AddAsync(entry.Place.Layout.Table, record, cancellationToken).ConfigureAwait(false);
-        }
-
-        await load.FlushAsync(cancellationToken).ConfigureAwait(false);
-    }
-
-    private async ValueTask WriteAloneAsync(DecodedEntry entry, TokenMerge? merge, CancellationToken cancellationToken)
-    {
-        var expected = ExpectedOf(entry);
-        var writing = merge is not null ? writer.MergeAsync(entry, merge, expected, _withoutHolders.Add, cancellationToken)
-            : entry is { PartsBefore: 0, Head: not null }
-                ? writer.ReplaceAsync(entry.Place, entry.Parts, entry.Head, expected, cancellationToken)
-            : WriteShareAsync(entry, cancellationToken);
-        if (!await writing.ConfigureAwait(false))
-            _existing.Add(entry);
-    }
-
-    /// <summary>Writes this batch's share of a large entry.</summary>
-    private async Task<bool> WriteShareAsync(DecodedEntry entry, CancellationToken cancellationToken)
-    {
-        var expected = ExpectedOf(entry);
-        var writing = entry.PartsBefore == 0
-            ? writer.BeginAsync(entry.Place, entry.Parts, expected, cancellationToken)
-            : writer.ContinueAsync(entry.Place, request.Copy, entry.Parts, cancellationToken);
-        if (await writing.ConfigureAwait(false) is not { } copy)
-            return false;
-        if (entry.Head is null)
-            _openCopy = copy;
-        return entry.Head is null || await writer
-            .EndAsync(entry.Place, copy, entry.Head, entry.PartsBefore + entry.Parts.Count, expected, cancellationToken)
-            .ConfigureAwait(false);
-    }
-
-    private TokenMerge? TokensOf(DecodedEntry entry)
-    {
-        var key = (entry.Id.Provider, entry.Id.Grain.Type, entry.Id.Name);
-        var merge = _merges.TryGetValue(key, out var known) ? known
-            : _merges[key] = entry.Place.Layout.FindTokens(entry.Id, services);
-        return merge is not null && (ExpectedOf(entry) != 0 || EntryWriter.HasHolders(entry.Head!.Value, merge))
-            ? merge
-            : null;
     }
 }

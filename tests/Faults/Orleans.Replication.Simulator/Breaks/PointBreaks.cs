@@ -65,7 +65,7 @@ internal static class PointBreaks
             Rule = PointStore.Kept,
         },
         new("points: a revert writes without an etag",
-            typeof(EntryImport), nameof(EntryImport.ExpectedOf), nameof(Nothing),
+            typeof(ConditionalImport), nameof(ConditionalImport.ExpectedOf), nameof(Nothing),
             Of(nameof(RecoveryPoints.A_revert_spares_a_write_that_is_not_committed_when_it_compares_the_etags)))
         {
             Rule = PointActs.Reverts,

@@ -174,9 +174,9 @@ public sealed class KindContractTests(KindsSilo shared) : IClassFixture<KindsSil
         var reader = new EntryReader(map, (_, _, _) => throw new ReplicationUnavailableException("Nothing was written."));
         var writer = new EntryWriter(reader, _silo.Get<DataRoutes>(), 1 << 20, TimeProvider.System);
         var entries = await new LineDecoder(map, request, writer.MaxBytes, services).DecodeAsync(default);
+        var changes = new EntryChanges(new(map, services), _silo.Get<DataRoutes>(), services);
 
-        var error = await Record.ExceptionAsync(
-            () => new EntryImport(request, reader, writer, services).RunAsync(entries, default));
+        var error = await Record.ExceptionAsync(() => EntryPut.RunAsync(new(request, reader, writer, changes, services), entries, default));
 
         Assert.Contains("was stored, but", error?.Message, StringComparison.Ordinal);
         Assert.Equal("1", await KindSample.Of("storage").ReadAsync(_silo, "unread"));
