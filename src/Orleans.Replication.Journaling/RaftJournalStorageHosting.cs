@@ -36,7 +36,7 @@ public static class RaftJournalStorageSiloBuilderExtensions
     public static ISiloBuilder AddRaftJournalStorage(this ISiloBuilder builder, string name, Action<RaftJournalStorageOptions>? configureOptions = null)
     {
         ArgumentNullException.ThrowIfNull(builder);
-        builder.Services.AddProviderOptions("Journal storage", name, configureOptions, configured => configured.Group, canShard: true);
+        builder.Services.AddProviderOptions("Journal storage", name, configureOptions, configured => configured.Group);
         ProviderClaim.Add<RaftJournalStorageOptions>(
             builder.Services,
             DataNames.DurableJournals,

@@ -1,19 +1,8 @@
-using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Groups.Access;
-using Orleans.Replication.Groups.Catalog;
-using Orleans.Replication.Internals;
-using Orleans.Replication.Model;
-using Orleans.Replication.Serialization;
-using Orleans.Replication.Serialization.Json;
-using Orleans.Replication.Serialization.RoundTrips;
-using Orleans.Replication.Serialization.TypeNames;
-using Orleans.Replication.Serialization.Values;
 using Orleans.Runtime;
-using Orleans.Storage;
 
 namespace Orleans.Replication.ProviderSupport;
 
@@ -57,76 +46,4 @@ internal sealed class ProviderGroupValidator(string provider, string group, ISer
                 + $"on every silo, or name one of: {string.Join(", ", groups)}.");
         }
     }
-}
-
-/// <summary>Registers the options of named providers.</summary>
-internal static class ProviderOptions
-{
-    /// <summary>Adds the options of a provider. The options are logged when the silo starts, and their group is validated.</summary>
-    /// <param name="services">The silo's services.</param>
-    /// <param name="kind">The kind of provider, as the first words of an error message.</param>
-    /// <param name="name">The provider's name.</param>
-    /// <param name="configure">Sets the options; null for the defaults.</param>
-    /// <param name="group">Returns the group in the options.</param>
-    /// <param name="needsReplica">See <see cref="ProviderGroupValidator"/>.</param>
-    /// <param name="canShard">See <see cref="ProviderGroupValidator"/>.</param>
-    public static void AddProviderOptions<TOptions>(
-        this IServiceCollection services, string kind, string name, Action<TOptions>? configure, Func<TOptions, string> group, string? needsReplica = null, bool canShard = false)
-        where TOptions : class, new()
-    {
-        ArgumentException.ThrowIfNullOrEmpty(name);
-        services.AddOptions<TOptions>(name).Configure(configure ?? (_ => { }));
-        services.ConfigureNamedOptionForLogging<TOptions>(name);
-        services.AddTransient<IConfigurationValidator>(provider => new ProviderGroupValidator(
-            $"{kind} '{name}'", group(provider.GetRequiredService<IOptionsMonitor<TOptions>>().Get(name)), provider, needsReplica, canShard));
-    }
-
-    /// <summary>
-    /// Like <see cref="AddProviderOptions"/>, for options with a serializer. The default serializer is the one registered with the provider's name, or else the silo's. These providers store the data of
-    /// each grain separately, so they can use a shard set.
-    /// </summary>
-    /// <param name="dataKind">The kind of provider in the catalog (<see cref="DataNames"/>).</param>
-    public static void AddSerializingProviderOptions<TOptions>(
-        this IServiceCollection services, string kind, string dataKind, string name, Action<TOptions>? configure,
-        Func<TOptions, string> group)
-        where TOptions : class, ISerializerChoice, new()
-    {
-        services.AddProviderOptions(kind, name, configure, group, canShard: true);
-        services.AddRenamedTypes();
-        services.AddWriteChecks();
-        services.AddTransient<IConfigurationValidator>(provider =>
-            new SerializerChoiceValidator($"{kind} '{name}'", provider.GetRequiredService<IOptionsMonitor<TOptions>>().Get(name)));
-        services.AddTransient<IPostConfigureOptions<TOptions>, SerializerChoice<TOptions>>();
-        services.AddTransient<IPostConfigureOptions<TOptions>, DefaultStorageProviderSerializerOptionsConfigurator<TOptions>>();
-        InternalParts.AddTo(services);
-        services.TryAddSingleton<JsonAdvice>();
-        services.AddOptions<TOptions>(name).PostConfigure<InternalParts, JsonAdvice>((options, parts, advice) =>
-            options.GrainStorageSerializer = JsonContracts.AddTo(options.GrainStorageSerializer, parts, advice));
-        services.TryAddKeyedSingleton(DataNames.Of(dataKind, name), (provider, _) =>
-        {
-            var serializer = provider.GetRequiredService<IOptionsMonitor<TOptions>>().Get(name).GrainStorageSerializer;
-            return new ProviderValues(
-                serializer,
-                StorageSerializers.FindBinary(provider.GetRequiredService<InternalParts>(), serializer),
-                provider.GetRequiredService<WriteChecks>(),
-                provider.GetRequiredService<RenamedTypes>(),
-                usesStreams: dataKind == DataNames.Storage,
-                StorageSerializers.FindJson(provider.GetRequiredService<InternalParts>(), serializer));
-        });
-    }
-
-    /// <summary>Sets the options of a provider from its configuration section. <c>SerializerKey</c> selects a serializer that is registered with this key.</summary>
-    public static void BindSerializingProviderOptions<TOptions>(this IServiceCollection services, string name, IConfigurationSection section)
-        where TOptions : class, IStorageProviderSerializerOptions =>
-        services.AddOptions<TOptions>(name).Configure<IServiceProvider>((options, provider) =>
-        {
-            section.BindKnown(options);
-            if (section["SerializerKey"] is not { Length: > 0 } key)
-                return;
-            options.GrainStorageSerializer = provider.GetKeyedService<IGrainStorageSerializer>(key)
-                ?? provider.GetKeyedService<IGrainStorageSerializer>(SettingText.Clean(key))
-                ?? throw new ReplicationConfigurationException(
-                    $"The configuration has {SettingText.Show(key)} for '{section.Path}:SerializerKey'. "
-                    + $"Write the key with which an {nameof(IGrainStorageSerializer)} is registered.");
-        });
 }

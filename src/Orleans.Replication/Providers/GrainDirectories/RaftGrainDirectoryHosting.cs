@@ -27,19 +27,17 @@ public static partial class RaftReplicationExtensions
     /// </remarks>
     /// <param name="builder">The silo.</param>
     /// <param name="configureOptions">Configures the options; null for the defaults.</param>
-    public static ISiloBuilder UseRaftGrainDirectoryAsDefault(this ISiloBuilder builder, Action<RaftGrainDirectoryOptions>? configureOptions = null) =>
+    public static ISiloBuilder UseRaftGrainDirectoryAsDefault(
+        this ISiloBuilder builder, Action<RaftGrainDirectoryOptions>? configureOptions = null) =>
         builder.AddRaftGrainDirectory(GrainDirectoryAttribute.DEFAULT_GRAIN_DIRECTORY, configureOptions);
 
     /// <summary>Stores a named grain directory in a Raft group. Grains select it with <see cref="GrainDirectoryAttribute"/>.</summary>
     /// <param name="builder">The silo.</param>
     /// <param name="name">The directory's name. Directories with different names are separate.</param>
     /// <param name="configureOptions">Configures the options; null for the defaults.</param>
-    public static ISiloBuilder AddRaftGrainDirectory(this ISiloBuilder builder, string name, Action<RaftGrainDirectoryOptions>? configureOptions = null)
-    {
-        ArgumentNullException.ThrowIfNull(builder);
-        builder.Services.AddRaftGrainDirectory(name, configureOptions);
-        return builder;
-    }
+    public static ISiloBuilder AddRaftGrainDirectory(
+        this ISiloBuilder builder, string name, Action<RaftGrainDirectoryOptions>? configureOptions = null) =>
+        builder.AddServices(services => services.AddRaftGrainDirectory(name, configureOptions));
 
     /// <inheritdoc cref="UseRaftGrainDirectoryAsDefault(ISiloBuilder, Action{RaftGrainDirectoryOptions})"/>
     /// <param name="configureOptions">Configures the options, also from services or a configuration section.</param>
@@ -52,12 +50,8 @@ public static partial class RaftReplicationExtensions
     /// <param name="configureOptions">Configures the options, also from services or a configuration section.</param>
     [OverloadResolutionPriority(-1)]
     public static ISiloBuilder AddRaftGrainDirectory(
-        this ISiloBuilder builder, string name, Action<OptionsBuilder<RaftGrainDirectoryOptions>>? configureOptions)
-    {
-        ArgumentNullException.ThrowIfNull(builder);
-        builder.Services.AddRaftGrainDirectory(name, configureOptions);
-        return builder;
-    }
+        this ISiloBuilder builder, string name, Action<OptionsBuilder<RaftGrainDirectoryOptions>>? configureOptions) =>
+        builder.AddServices(services => services.AddRaftGrainDirectory(name, configureOptions));
 }
 
 /// <summary>Adds a grain directory to the services of a silo.</summary>
@@ -79,7 +73,6 @@ public static class RaftGrainDirectoryServiceCollectionExtensions
     public static IServiceCollection AddRaftGrainDirectory(
         this IServiceCollection services, string name, Action<RaftGrainDirectoryOptions>? configureOptions = null)
     {
-        ArgumentNullException.ThrowIfNull(services);
         var choice = AddCommonServices(services, name, configureOptions);
         if (choice.IsRequested(name))
             return services;
@@ -92,12 +85,8 @@ public static class RaftGrainDirectoryServiceCollectionExtensions
     /// <param name="configureOptions">Configures the options, also from services or a configuration section.</param>
     [OverloadResolutionPriority(-1)]
     public static IServiceCollection AddRaftGrainDirectory(
-        this IServiceCollection services, string name, Action<OptionsBuilder<RaftGrainDirectoryOptions>>? configureOptions)
-    {
-        services.AddRaftGrainDirectory(name);
-        configureOptions?.Invoke(services.AddOptions<RaftGrainDirectoryOptions>(name));
-        return services;
-    }
+        this IServiceCollection services, string name, Action<OptionsBuilder<RaftGrainDirectoryOptions>>? configureOptions) =>
+        services.AddRaftGrainDirectory(name).BuildOptions(name, configureOptions);
 
     /// <summary>Adds the <see cref="ImpliedDirectory"/>. Call it once.</summary>
     /// <param name="services">The services of the silo.</param>
@@ -112,7 +101,7 @@ public static class RaftGrainDirectoryServiceCollectionExtensions
     private static DirectoryChoice AddCommonServices(
         IServiceCollection services, string name, Action<RaftGrainDirectoryOptions>? configureOptions)
     {
-        services.AddProviderOptions("Grain directory", name, configureOptions, options => options.Group, canShard: true);
+        services.AddProviderOptions("Grain directory", name, configureOptions, options => options.Group);
         var choice = DirectoryChoice.Of(services);
         if (ProviderClaim.IsAdded(services, DataNames.Directory, name))
             return choice;

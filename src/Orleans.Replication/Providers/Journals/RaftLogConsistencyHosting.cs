@@ -5,7 +5,6 @@ using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.EventSourcing;
 using Orleans.Providers;
-using Orleans.Replication.Cluster.Catalog;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Providers.Journals;
 using Orleans.Replication.ProviderSupport;
@@ -18,19 +17,17 @@ public static partial class RaftReplicationExtensions
     /// <summary>Stores the events of journaled grains in a Raft group. This is the default provider, for grains that do not specify one.</summary>
     /// <param name="builder">The silo.</param>
     /// <param name="configureOptions">Configures the options; null for the defaults.</param>
-    public static ISiloBuilder AddRaftLogConsistencyProviderAsDefault(this ISiloBuilder builder, Action<RaftLogConsistencyOptions>? configureOptions = null) =>
+    public static ISiloBuilder AddRaftLogConsistencyProviderAsDefault(
+        this ISiloBuilder builder, Action<RaftLogConsistencyOptions>? configureOptions = null) =>
         builder.AddRaftLogConsistencyProvider(ProviderConstants.DEFAULT_LOG_CONSISTENCY_PROVIDER_NAME, configureOptions);
 
     /// <summary>Stores the events of journaled grains in a Raft group, with a named provider.</summary>
     /// <param name="builder">The silo.</param>
     /// <param name="name">The provider's name. Providers with different names have separate journals.</param>
     /// <param name="configureOptions">Configures the options; null for the defaults.</param>
-    public static ISiloBuilder AddRaftLogConsistencyProvider(this ISiloBuilder builder, string name, Action<RaftLogConsistencyOptions>? configureOptions = null)
-    {
-        ArgumentNullException.ThrowIfNull(builder);
-        builder.Services.AddRaftLogConsistencyProvider(name, configureOptions);
-        return builder;
-    }
+    public static ISiloBuilder AddRaftLogConsistencyProvider(
+        this ISiloBuilder builder, string name, Action<RaftLogConsistencyOptions>? configureOptions = null) =>
+        builder.AddServices(services => services.AddRaftLogConsistencyProvider(name, configureOptions));
 
     /// <inheritdoc cref="AddRaftLogConsistencyProviderAsDefault(ISiloBuilder, Action{RaftLogConsistencyOptions})"/>
     /// <param name="configureOptions">Configures the options, also from services or a configuration section.</param>
@@ -43,12 +40,8 @@ public static partial class RaftReplicationExtensions
     /// <param name="configureOptions">Configures the options, also from services or a configuration section.</param>
     [OverloadResolutionPriority(-1)]
     public static ISiloBuilder AddRaftLogConsistencyProvider(
-        this ISiloBuilder builder, string name, Action<OptionsBuilder<RaftLogConsistencyOptions>>? configureOptions)
-    {
-        ArgumentNullException.ThrowIfNull(builder);
-        builder.Services.AddRaftLogConsistencyProvider(name, configureOptions);
-        return builder;
-    }
+        this ISiloBuilder builder, string name, Action<OptionsBuilder<RaftLogConsistencyOptions>>? configureOptions) =>
+        builder.AddServices(services => services.AddRaftLogConsistencyProvider(name, configureOptions));
 }
 
 /// <summary>Adds a log-consistency provider to the services of a silo.</summary>
@@ -70,33 +63,18 @@ public static class RaftLogConsistencyServiceCollectionExtensions
     public static IServiceCollection AddRaftLogConsistencyProvider(
         this IServiceCollection services, string name, Action<RaftLogConsistencyOptions>? configureOptions = null)
     {
-        ArgumentNullException.ThrowIfNull(services);
-        services.AddSerializingProviderOptions(
-            "Log-consistency provider", DataNames.Journals, name, configureOptions, options => options.Group);
-        ProviderClaim.Add<RaftLogConsistencyOptions>(services, DataNames.Journals, name, options => options.Group);
+        services.AddSerializingProviderOptions("Log-consistency provider", DataNames.Journals, name, configureOptions, options => options.Group);
         services.TryAddSingleton(CreateProtocolServices);
-        services.AddKeyedSingleton<ILogViewAdaptorFactory>(name, (provider, _) =>
-        {
-            ProviderProbe.Of(provider, DataNames.Of(DataNames.Journals, name)).NoteUse();
-            return RaftLogConsistencyProvider.Create(provider, name);
-        });
-        ProviderProbe.Add<ILogViewAdaptorFactory>(
-            services, DataNames.Of(DataNames.Journals, name), factory => factory is RaftLogConsistencyProvider);
-        if (name == ProviderConstants.DEFAULT_LOG_CONSISTENCY_PROVIDER_NAME)
-            services.TryAddSingleton(provider => provider.GetRequiredKeyedService<ILogViewAdaptorFactory>(name));
-        return services;
+        return services.AddProviderFactory<ILogViewAdaptorFactory, RaftLogConsistencyProvider>(
+            DataNames.Journals, name, RaftLogConsistencyProvider.Create);
     }
 
     /// <inheritdoc cref="RaftReplicationExtensions.AddRaftLogConsistencyProvider(ISiloBuilder, string, Action{RaftLogConsistencyOptions})"/>
     /// <param name="configureOptions">Configures the options, also from services or a configuration section.</param>
     [OverloadResolutionPriority(-1)]
     public static IServiceCollection AddRaftLogConsistencyProvider(
-        this IServiceCollection services, string name, Action<OptionsBuilder<RaftLogConsistencyOptions>>? configureOptions)
-    {
-        services.AddRaftLogConsistencyProvider(name);
-        configureOptions?.Invoke(services.AddOptions<RaftLogConsistencyOptions>(name));
-        return services;
-    }
+        this IServiceCollection services, string name, Action<OptionsBuilder<RaftLogConsistencyOptions>>? configureOptions) =>
+        services.AddRaftLogConsistencyProvider(name).BuildOptions(name, configureOptions);
 
     private static Factory<IGrainContext, ILogConsistencyProtocolServices> CreateProtocolServices(IServiceProvider services)
     {

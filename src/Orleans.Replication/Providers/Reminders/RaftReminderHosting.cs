@@ -19,23 +19,15 @@ public static partial class RaftReplicationExtensions
     /// <summary>Adds reminders, and stores them in a Raft group. Can be called several times: all calls of <paramref name="configureOptions"/> are applied.</summary>
     /// <param name="builder">The silo.</param>
     /// <param name="configureOptions">Configures the options; null for the defaults.</param>
-    public static ISiloBuilder UseRaftReminderService(this ISiloBuilder builder, Action<RaftReminderOptions>? configureOptions = null)
-    {
-        ArgumentNullException.ThrowIfNull(builder);
-        builder.Services.UseRaftReminderService(configureOptions);
-        return builder;
-    }
+    public static ISiloBuilder UseRaftReminderService(this ISiloBuilder builder, Action<RaftReminderOptions>? configureOptions = null) =>
+        builder.AddServices(services => services.UseRaftReminderService(configureOptions));
 
     /// <inheritdoc cref="UseRaftReminderService(ISiloBuilder, Action{RaftReminderOptions})"/>
     /// <param name="configureOptions">Configures the options, also from services or a configuration section.</param>
     [OverloadResolutionPriority(-1)]
     public static ISiloBuilder UseRaftReminderService(
-        this ISiloBuilder builder, Action<OptionsBuilder<RaftReminderOptions>>? configureOptions)
-    {
-        ArgumentNullException.ThrowIfNull(builder);
-        builder.Services.UseRaftReminderService(configureOptions);
-        return builder;
-    }
+        this ISiloBuilder builder, Action<OptionsBuilder<RaftReminderOptions>>? configureOptions) =>
+        builder.AddServices(services => services.UseRaftReminderService(configureOptions));
 }
 
 /// <summary>Adds reminders to the services of a silo.</summary>
@@ -70,12 +62,8 @@ public static class RaftReminderServiceCollectionExtensions
     /// <param name="configureOptions">Configures the options, also from services or a configuration section.</param>
     [OverloadResolutionPriority(-1)]
     public static IServiceCollection UseRaftReminderService(
-        this IServiceCollection services, Action<OptionsBuilder<RaftReminderOptions>>? configureOptions)
-    {
-        services.UseRaftReminderService();
-        configureOptions?.Invoke(services.AddOptions<RaftReminderOptions>());
-        return services;
-    }
+        this IServiceCollection services, Action<OptionsBuilder<RaftReminderOptions>>? configureOptions) =>
+        services.UseRaftReminderService().BuildOptions(Options.DefaultName, configureOptions);
 
     private static RaftReminderTable CreateReminderTable(IServiceProvider services)
     {

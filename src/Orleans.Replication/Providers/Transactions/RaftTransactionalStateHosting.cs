@@ -1,10 +1,8 @@
 using System.Runtime.CompilerServices;
 using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Providers;
-using Orleans.Replication.Cluster.Catalog;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Providers.Transactions;
 using Orleans.Replication.ProviderSupport;
@@ -17,19 +15,17 @@ public static partial class RaftReplicationExtensions
     /// <summary>Stores transactional states in a Raft group. This is the default provider, for states that do not specify one. To enable transactions, call <c>UseTransactions</c> too.</summary>
     /// <param name="builder">The silo.</param>
     /// <param name="configureOptions">Configures the options; null for the defaults.</param>
-    public static ISiloBuilder AddRaftTransactionalStateStorageAsDefault(this ISiloBuilder builder, Action<RaftTransactionalStateOptions>? configureOptions = null) =>
+    public static ISiloBuilder AddRaftTransactionalStateStorageAsDefault(
+        this ISiloBuilder builder, Action<RaftTransactionalStateOptions>? configureOptions = null) =>
         builder.AddRaftTransactionalStateStorage(ProviderConstants.DEFAULT_STORAGE_PROVIDER_NAME, configureOptions);
 
     /// <summary>Stores transactional states in a Raft group, with a named provider. To enable transactions, call <c>UseTransactions</c> too.</summary>
     /// <param name="builder">The silo.</param>
     /// <param name="name">The provider's name. Providers with different names have separate states.</param>
     /// <param name="configureOptions">Configures the options; null for the defaults.</param>
-    public static ISiloBuilder AddRaftTransactionalStateStorage(this ISiloBuilder builder, string name, Action<RaftTransactionalStateOptions>? configureOptions = null)
-    {
-        ArgumentNullException.ThrowIfNull(builder);
-        builder.Services.AddRaftTransactionalStateStorage(name, configureOptions);
-        return builder;
-    }
+    public static ISiloBuilder AddRaftTransactionalStateStorage(
+        this ISiloBuilder builder, string name, Action<RaftTransactionalStateOptions>? configureOptions = null) =>
+        builder.AddServices(services => services.AddRaftTransactionalStateStorage(name, configureOptions));
 
     /// <inheritdoc cref="AddRaftTransactionalStateStorageAsDefault(ISiloBuilder, Action{RaftTransactionalStateOptions})"/>
     /// <param name="configureOptions">Configures the options, also from services or a configuration section.</param>
@@ -42,12 +38,8 @@ public static partial class RaftReplicationExtensions
     /// <param name="configureOptions">Configures the options, also from services or a configuration section.</param>
     [OverloadResolutionPriority(-1)]
     public static ISiloBuilder AddRaftTransactionalStateStorage(
-        this ISiloBuilder builder, string name, Action<OptionsBuilder<RaftTransactionalStateOptions>>? configureOptions)
-    {
-        ArgumentNullException.ThrowIfNull(builder);
-        builder.Services.AddRaftTransactionalStateStorage(name, configureOptions);
-        return builder;
-    }
+        this ISiloBuilder builder, string name, Action<OptionsBuilder<RaftTransactionalStateOptions>>? configureOptions) =>
+        builder.AddServices(services => services.AddRaftTransactionalStateStorage(name, configureOptions));
 }
 
 /// <summary>Adds transactional state storage to the services of a silo.</summary>
@@ -69,30 +61,15 @@ public static class RaftTransactionalStateServiceCollectionExtensions
     public static IServiceCollection AddRaftTransactionalStateStorage(
         this IServiceCollection services, string name, Action<RaftTransactionalStateOptions>? configureOptions = null)
     {
-        ArgumentNullException.ThrowIfNull(services);
-        services.AddSerializingProviderOptions(
-            "Transactional state storage", DataNames.Transactions, name, configureOptions, options => options.Group);
-        ProviderClaim.Add<RaftTransactionalStateOptions>(services, DataNames.Transactions, name, options => options.Group);
-        services.AddKeyedSingleton<ITransactionalStateStorageFactory>(name, (provider, _) =>
-        {
-            ProviderProbe.Of(provider, DataNames.Of(DataNames.Transactions, name)).NoteUse();
-            return RaftTransactionalStateStorageFactory.Create(provider, name);
-        });
-        ProviderProbe.Add<ITransactionalStateStorageFactory>(
-            services, DataNames.Of(DataNames.Transactions, name), factory => factory is RaftTransactionalStateStorageFactory);
-        if (name == ProviderConstants.DEFAULT_STORAGE_PROVIDER_NAME)
-            services.TryAddSingleton(provider => provider.GetRequiredKeyedService<ITransactionalStateStorageFactory>(name));
-        return services;
+        services.AddSerializingProviderOptions("Transactional state storage", DataNames.Transactions, name, configureOptions, options => options.Group);
+        return services.AddProviderFactory<ITransactionalStateStorageFactory, RaftTransactionalStateStorageFactory>(
+            DataNames.Transactions, name, RaftTransactionalStateStorageFactory.Create);
     }
 
     /// <inheritdoc cref="RaftReplicationExtensions.AddRaftTransactionalStateStorage(ISiloBuilder, string, Action{RaftTransactionalStateOptions})"/>
     /// <param name="configureOptions">Configures the options, also from services or a configuration section.</param>
     [OverloadResolutionPriority(-1)]
     public static IServiceCollection AddRaftTransactionalStateStorage(
-        this IServiceCollection services, string name, Action<OptionsBuilder<RaftTransactionalStateOptions>>? configureOptions)
-    {
-        services.AddRaftTransactionalStateStorage(name);
-        configureOptions?.Invoke(services.AddOptions<RaftTransactionalStateOptions>(name));
-        return services;
-    }
+        this IServiceCollection services, string name, Action<OptionsBuilder<RaftTransactionalStateOptions>>? configureOptions) =>
+        services.AddRaftTransactionalStateStorage(name).BuildOptions(name, configureOptions);
 }
