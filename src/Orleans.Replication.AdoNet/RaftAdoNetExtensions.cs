@@ -33,7 +33,7 @@ public static class RaftAdoNetExtensions
             .AddTransient<
                 IPostConfigureOptions<AdoNetGrainStorageOptions>,
                 DefaultStorageProviderSerializerOptionsConfigurator<AdoNetGrainStorageOptions>>();
-        StatesMoveIn.Add(builder.Services, name, configureOptions, (services, options) => new AdoNetStates(
+        StateMigrationIn.Add(builder.Services, name, configureOptions, (services, options) => new AdoNetStates(
             services.GetRequiredService<IOptionsMonitor<AdoNetGrainStorageOptions>>().Get(name),
             options.ServiceId ?? services.GetProviderClusterOptions(name).Value.ServiceId,
             name));

@@ -30,7 +30,7 @@ public static class RaftRedisExtensions
         builder.Services.Configure(name, configureRedis);
         builder.Services.AddTransient<
             IPostConfigureOptions<RedisStorageOptions>, DefaultStorageProviderSerializerOptionsConfigurator<RedisStorageOptions>>();
-        StatesMoveIn.Add(builder.Services, name, configureOptions, (services, options) => new RedisStates(
+        StateMigrationIn.Add(builder.Services, name, configureOptions, (services, options) => new RedisStates(
             services.GetRequiredService<IOptionsMonitor<RedisStorageOptions>>().Get(name),
             options.ServiceId ?? services.GetRequiredService<IOptions<ClusterOptions>>().Value.ServiceId));
         return builder;

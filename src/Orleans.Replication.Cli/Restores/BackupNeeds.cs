@@ -36,6 +36,6 @@ internal sealed class BackupNeeds
         using var state = PinnedState.Open(folder);
         Moves = OldStoreNeed.Find(
             CatalogTable.Read(state.Table(CatalogTable.TableName)),
-            move => StoreMoveTable.Read(state.Table(StoreMoveTable.TableName), move));
+            move => MigrationTable.Read(state.Table(MigrationTable.TableName), move));
     }
 }

@@ -154,7 +154,7 @@ internal sealed partial class DataRequests(
         var entries = await DecodeAsync(decoder, cancellationToken).ConfigureAwait(false);
         if (entries is [var first, ..])
             call.Summary = entries.Count == 1 ? $"{first.Id}" : $"{Count(entries.Count)}, from {first.Id} to {entries[^1].Id}";
-        var moves = new RunningMoves(reader.Map, services);
+        var moves = new RunningMigrations(reader.Map, services);
         await moves.PrepareChangeAsync(entries.Select(entry => entry.Id), cancellationToken).ConfigureAwait(false);
 
         // The tool checks a whole file before it writes. A later row may be one that this import has brought.
@@ -201,7 +201,7 @@ internal sealed partial class DataRequests(
             Provider = request.Provider.Length > 0 ? request.Provider : null,
             Name = request.HasName ? request.Name : null,
         };
-        var moves = new RunningMoves(reader.Map, services);
+        var moves = new RunningMigrations(reader.Map, services);
         await moves.PrepareReadAsync(filter, grain, cancellationToken).ConfigureAwait(false);
         await new ShownEntries(reader, services).PlaceAsync(filter, grain, cancellationToken).ConfigureAwait(false);
         var found = await reader.ReadAsync(filter, grain, withValues: false, cancellationToken)

@@ -70,9 +70,9 @@ internal sealed class ClaimSource(IServiceProvider services) : SiloProperties, I
         services.AddSingleton<ClaimSource>();
         services.TryAddSingleton<IClaimSource>(provider => provider.GetRequiredService<ClaimSource>());
         services.AddSingleton<IGrainPropertiesProvider>(provider => provider.GetRequiredService<ClaimSource>());
-        StoreMoves.AddTo(services);
+        StoreMigrations.AddTo(services);
         HiddenProviders.AddTo(services);
-        services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>, MovedRemindersCheck>();
+        services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>, MigratedRemindersCheck>();
         StateDeclarations.AddTo(services);
         AgentRestart.AddTo(services);
         services.AddSingleton<CatalogCheck>();

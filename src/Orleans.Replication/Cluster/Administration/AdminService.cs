@@ -30,7 +30,7 @@ internal sealed partial class AdminService(
     KnownSets sets, ILoggerFactory loggers, ShardBalancer? shards = null,
     ISiloTransport? transport = null,
     CatalogCommands? catalog = null, IncarnationRequests? incarnations = null, SiloRemoval? removal = null,
-    ClusterCompaction? compaction = null, IDataRequests? data = null, ClusterBackup? backups = null, StoreMoves? stores = null,
+    ClusterCompaction? compaction = null, IDataRequests? data = null, ClusterBackup? backups = null, StoreMigrations? stores = null,
     MoveCommands? moves = null, BackupStatusReader? schedule = null, ISiloOverview? overview = null, IStreamAdministration? streams = null,
     SiteTable? sites = null, SiteKeeper? site = null, StopCheck? stops = null, IRuleAdministration? rules = null,
     Departure? departure = null)

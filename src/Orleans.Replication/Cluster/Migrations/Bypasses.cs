@@ -21,7 +21,7 @@ internal static class Bypasses
 
     /// <summary>Returns what a rehearsal lists; null if this silo's grains get the provider of the move.</summary>
     public static async Task<RowKind?> RehearseAsync(
-        IServiceProvider services, MoveMark mark, CancellationToken cancellationToken) =>
+        IServiceProvider services, MigrationMark mark, CancellationToken cancellationToken) =>
         await FindOwnAsync(services, mark, cancellationToken).ConfigureAwait(false) is { } other
             ? new(Describe(mark, other), Remedy)
             : null;
@@ -29,14 +29,14 @@ internal static class Bypasses
     /// <summary>
     /// Brings the note of this silo up to date. Sends no request if its grains get the Raft provider itself.
     /// </summary>
-    public static async Task ReportAsync(IServiceProvider services, MoveMark mark, CancellationToken cancellationToken)
+    public static async Task ReportAsync(IServiceProvider services, MigrationMark mark, CancellationToken cancellationToken)
     {
         if (!ProbeOf(services, mark).HasOther)
             return;
         var other = await FindOwnAsync(services, mark, cancellationToken).ConfigureAwait(false);
         var self = services.GetRequiredService<ILocalSiloDetails>().SiloAddress.ToParsableString();
-        var active = MoveSilos.Read(services, mark.Name).All;
-        await StoreMoveTable.ChangeAsync(services.GetRequiredService<DataRoutes>(), mark.Name, Note, cancellationToken)
+        var active = MigrationSilos.Read(services, mark.Name).All;
+        await MigrationTable.ChangeAsync(services.GetRequiredService<DataRoutes>(), mark.Name, Note, cancellationToken)
             .ConfigureAwait(false);
 
         void Note(StoreProgress progress)
@@ -68,25 +68,25 @@ internal static class Bypasses
     }
 
     /// <summary>Returns what a status lists, with the silos as examples.</summary>
-    public static IEnumerable<ListedRows> List(MoveMark mark, StoreProgress progress, IReadOnlyList<string> silos) =>
+    public static IEnumerable<ListedRows> List(MigrationMark mark, StoreProgress progress, IReadOnlyList<string> silos) =>
         from bypass in progress.OpenBypasses(silos)
         group bypass.Key by bypass.Value into same
         select new ListedRows { Kind = Describe(mark, same.Key), Remedy = Remedy, Examples = { same.Take(MaxExamples) } };
 
     /// <returns>Null if no bypass waits for the operator.</returns>
-    public static string? Question(MoveMark mark, StoreProgress progress, IReadOnlyList<string> silos) =>
+    public static string? Question(MigrationMark mark, StoreProgress progress, IReadOnlyList<string> silos) =>
         List(mark, progress, silos).FirstOrDefault() is { } first
             ? $"{first.Kind}, on {string.Join(", ", first.Examples)}. {Remedy} "
                 + "Keep both stores until then. If that class passes the calls of your grains on to the Raft provider: "
                 + $"orleans-replication stores accept {DataNames.ForShell(mark.Name)} --at ADDRESS"
             : null;
 
-    private static string Describe(MoveMark mark, string other) =>
+    private static string Describe(MigrationMark mark, string other) =>
         $"Grains get another {(mark.Provider == DataNames.Reminders ? "reminder" : "storage")} provider in place of "
         + $"'{mark.Provider}': {other}";
 
-    private static ProviderProbe ProbeOf(IServiceProvider services, MoveMark mark) => ProviderProbe.Of(services, mark.Provider);
+    private static ProviderProbe ProbeOf(IServiceProvider services, MigrationMark mark) => ProviderProbe.Of(services, mark.Provider);
 
-    private static Task<string?> FindOwnAsync(IServiceProvider services, MoveMark mark, CancellationToken cancellationToken) =>
+    private static Task<string?> FindOwnAsync(IServiceProvider services, MigrationMark mark, CancellationToken cancellationToken) =>
         ProbeOf(services, mark).FindOtherAsync(cancellationToken);
 }

@@ -8,7 +8,7 @@ namespace Orleans.Replication.Cluster.Migrations;
 /// </summary>
 /// <param name="mark">The mark of the provider's move in, which may not exist.</param>
 /// <param name="deletes">True if a grain's clear leaves no record. Release 0.2.0 has not noted such clears.</param>
-internal sealed class ForgottenClears(DataRoutes routes, MoveMark mark, bool deletes)
+internal sealed class ForgottenClears(DataRoutes routes, MigrationMark mark, bool deletes)
 {
     private readonly Lock _lock = new();
     private Task<bool>? _noting;
@@ -40,7 +40,7 @@ internal sealed class ForgottenClears(DataRoutes routes, MoveMark mark, bool del
     public async Task<bool> HoldsAsync(string store, CancellationToken cancellationToken)
     {
         var isUnknown = deletes && mark.IsUnchecked;
-        var progress = await StoreMoveTable.ReadAsync(routes, mark.Name, cancellationToken).ConfigureAwait(false);
+        var progress = await MigrationTable.ReadAsync(routes, mark.Name, cancellationToken).ConfigureAwait(false);
         return (isUnknown || progress.HasForgotten) && !progress.HasReleased(store);
     }
 
@@ -59,5 +59,5 @@ internal sealed class ForgottenClears(DataRoutes routes, MoveMark mark, bool del
     }
 
     private async Task StoreAsync(CancellationToken cancellationToken) =>
-        await StoreMoveTable.ChangeAsync(routes, mark.Name, Acceptance.HoldAgain, cancellationToken).ConfigureAwait(false);
+        await MigrationTable.ChangeAsync(routes, mark.Name, Acceptance.HoldAgain, cancellationToken).ConfigureAwait(false);
 }

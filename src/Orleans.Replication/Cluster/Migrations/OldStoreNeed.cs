@@ -15,7 +15,7 @@ internal static class OldStoreNeed
     [
         .. from entry in catalog.Entries
            where DataNames.KindOf(entry.Name) == DataNames.MoveIn
-           where MoveMark.IsCopying(entry) || (entry.IsChecked && progressOf(entry.Name) is var progress
+           where MigrationMark.IsCopying(entry) || (entry.IsChecked && progressOf(entry.Name) is var progress
                && (!IsSettled(entry.Name, progress) || progress.Undecided().Any()))
            select entry.Name,
     ];

@@ -46,13 +46,13 @@ internal sealed class RowCensus
             kind = RowKind.Further;
         if (!_listed.TryGetValue(kind.Text, out var listed))
         {
-            listed = new() { Kind = MovePass.Printable(kind.Text), Remedy = kind.Remedy, IsConflict = kind.IsConflict };
+            listed = new() { Kind = MigrationPass.Printable(kind.Text), Remedy = kind.Remedy, IsConflict = kind.IsConflict };
             _listed[kind.Text] = listed;
         }
 
         listed.Rows += rows;
         if (example is not null && listed.Examples.Count < MaxExamples)
-            listed.Examples.Add(string.Concat(MovePass.Printable(example).Take(MaxExampleCharacters)));
+            listed.Examples.Add(string.Concat(MigrationPass.Printable(example).Take(MaxExampleCharacters)));
     }
 
     /// <summary>A store with nothing to move usually means a wrong setting.</summary>
@@ -67,7 +67,7 @@ internal sealed class RowCensus
     /// <returns>True if nothing waits for their acceptance.</returns>
     public async Task<bool> SaveAsync(DataRoutes routes, string move, string store, CancellationToken cancellationToken)
     {
-        var saved = await StoreMoveTable.ChangeAsync(routes, move, Replace, cancellationToken).ConfigureAwait(false);
+        var saved = await MigrationTable.ChangeAsync(routes, move, Replace, cancellationToken).ConfigureAwait(false);
         return !saved.Undecided().Any();
 
         void Replace(StoreProgress progress)
@@ -91,7 +91,7 @@ internal static class Acceptance
 
     public static bool HasAccepted(this StoreProgress progress, RowKind kind, string store)
     {
-        var text = MovePass.Printable(kind.Text);
+        var text = MigrationPass.Printable(kind.Text);
         var isListed = progress.Listed.Any(rows => rows.Kind == text);
         return progress.Accepted.Any(
             seen => seen.Store == store && (seen.Kind == text || (!isListed && seen.Kind == RowKind.Further.Text)));

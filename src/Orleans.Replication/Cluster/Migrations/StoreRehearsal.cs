@@ -40,7 +40,7 @@ public sealed class StoreRehearsal
     {
         ArgumentNullException.ThrowIfNull(host);
         List<StoreRehearsal> all = [];
-        foreach (var move in host.Services.GetServices<StoreMove>().OfType<IMoveIn>())
+        foreach (var move in host.Services.GetServices<Migration>().OfType<IMigrationIn>())
         {
             var census = await move.RehearseAsync(cancellationToken).ConfigureAwait(false);
             if (await Bypasses.RehearseAsync(host.Services, move.Mark, cancellationToken).ConfigureAwait(false) is { } bypass)

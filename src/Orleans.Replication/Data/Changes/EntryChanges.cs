@@ -63,7 +63,7 @@ internal delegate Task BatchWriter(Action<EntryId> stays);
 /// <item>says "done", drops the copies of a former store, and follows migrations out, even if the tool is gone.</item>
 /// </list>
 /// </summary>
-internal sealed class EntryChanges(RunningMoves moves, DataRoutes routes, IServiceProvider services)
+internal sealed class EntryChanges(RunningMigrations moves, DataRoutes routes, IServiceProvider services)
 {
     private const int MaxParallel = 128;
 
@@ -184,7 +184,7 @@ internal sealed class EntryChanges(RunningMoves moves, DataRoutes routes, IServi
             ? Task.FromResult(false)
             : services.GetKeyedService<IRemovalNotes>(entry.Provider)
                 ?.NeedsTombstoneAsync(entry.Grain, entry.Name, cancellationToken)
-                ?? Task.FromResult(MoveMark.In(routes, entry.Provider).Exists || MoveMark.Out(routes, entry.Provider).Exists);
+                ?? Task.FromResult(MigrationMark.In(routes, entry.Provider).Exists || MigrationMark.Out(routes, entry.Provider).Exists);
     }
 
     private async Task ForEachAsync(IEnumerable<EntryId> entries, Func<IRemovalNotes, EntryId, Task> use)

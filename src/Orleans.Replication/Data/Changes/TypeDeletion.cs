@@ -29,7 +29,7 @@ internal sealed class TypeDeletion(DataMap map, DataRoutes routes, EntryWriter w
     public async Task<DataReply> RunAsync(
         DeleteAllRequest request, Func<long, ValueTask> progressed, CancellationToken cancellationToken)
     {
-        var (filter, moves) = (FilterOf(request), new RunningMoves(map, services));
+        var (filter, moves) = (FilterOf(request), new RunningMigrations(map, services));
         await moves.PrepareReadAsync(filter, grain: null, cancellationToken).ConfigureAwait(false);
         var (reply, done, changes) = (new DeleteAllReply(), 0L, new EntryChanges(moves, routes, services));
 

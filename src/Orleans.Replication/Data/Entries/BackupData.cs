@@ -34,13 +34,13 @@ internal sealed class BackupData(BackupArchive archive, string? scratch) : IDisp
         var state = await UnpackAsync(group, cancellationToken).ConfigureAwait(false);
         var catalog = CatalogTable.Read(state.Table(CatalogTable.TableName));
         var map = DataMap.Of(catalog);
-        NeededMoves = OldStoreNeed.Find(catalog, move => StoreMoveTable.Read(state.Table(StoreMoveTable.TableName), move));
+        NeededMoves = OldStoreNeed.Find(catalog, move => MigrationTable.Read(state.Table(MigrationTable.TableName), move));
         if (IsWhole)
             return new(map, ScanAsync);
 
         // A provider that moves in may have no keys yet.
         var arriving = map.Providers.Where(provider => provider.Place == group
-            && MoveMark.IsCopying(catalog.Find(DataNames.Of(DataNames.MoveIn, provider.Name))));
+            && MigrationMark.IsCopying(catalog.Find(DataNames.Of(DataNames.MoveIn, provider.Name))));
         return new(new(catalog, map.Service, [.. ProvidersIn(state, group).UnionBy(arriving, provider => provider.Name)]), ScanAsync);
     }
 

@@ -35,7 +35,7 @@ internal sealed class DataUsage(StateListing listing, IReplicationHost host, IOp
         var reply = new UsageReply { Rows = { rows.Take(MaxRows) }, Silo = host.PeerId };
         if (rows.Skip(MaxRows).ToList() is { Count: > 0 } rest)
             reply.Rows.Add(new UsageRow { Provider = "others", Entries = rest.Sum(row => row.Entries), Bytes = rest.Sum(row => row.Bytes) });
-        reply.MovingIn.Add(MoveMark.UnfinishedIn(reader.Map.Catalog));
+        reply.MovingIn.Add(MigrationMark.UnfinishedIn(reader.Map.Catalog));
         MeasureFiles(options.Value.DataDirectory, reply);
         return reply;
     }

@@ -37,7 +37,7 @@ internal sealed class EntryExport(EntryReader reader, IServiceProvider? services
         var grain = request.Form == DataForm.Get
             ? GrainKeys.Of(request.ExactGrain) ?? reader.Map.ParseGrain(request.Grain)
             : default(GrainId?);
-        await new RunningMoves(reader.Map, services).PrepareReadAsync(filter, grain, cancellationToken).ConfigureAwait(false);
+        await new RunningMigrations(reader.Map, services).PrepareReadAsync(filter, grain, cancellationToken).ConfigureAwait(false);
         if (grain is { } one && services is not null)
             await TryPlaceAsync(filter, one, cancellationToken).ConfigureAwait(false);
         _hasChecks = request.KnowsChecks;

@@ -11,7 +11,7 @@ internal sealed class StateListing(DataRoutes routes, IServiceProvider services)
     {
         ArgumentNullException.ThrowIfNull(filter);
         var reader = await OpenAsync(cancellationToken).ConfigureAwait(false);
-        new RunningMoves(reader.Map, services).RequireListable(filter);
+        new RunningMigrations(reader.Map, services).RequireListable(filter);
         await foreach (var state in new ShownEntries(reader, services)
             .ListAsync(filter, cancellationToken).ConfigureAwait(false))
             yield return state;

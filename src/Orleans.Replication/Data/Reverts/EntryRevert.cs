@@ -95,7 +95,7 @@ internal sealed class EntryRevert(EntryReader reader, DataRoutes routes, EntryWr
     private async Task<IEnumerable<EntryId>> DeleteAsync(
         List<EntryRecord> heads, DataReply reply, CancellationToken cancellationToken)
     {
-        var changes = new EntryChanges(new RunningMoves(reader.Map, services), routes, services);
+        var changes = new EntryChanges(new RunningMigrations(reader.Map, services), routes, services);
         var found = heads.Select(head => Deletion
             .Of(head.Entry, head.Layout, reader.Map.Find(head.Entry.Provider)!.GroupOf(head.Entry.Grain), head.Record)
             .AsByGrain(services));

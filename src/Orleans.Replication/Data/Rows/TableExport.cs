@@ -27,7 +27,7 @@ internal sealed class TableExport(DataMap map, DataRoutes routes, IDeclaredState
             KeyPrefix = request.KeyPrefix,
         };
         var reader = new EntryReader(map, ScanAsync).Of(table.Provider);
-        await new RunningMoves(reader.Map, services).PrepareReadAsync(filter, grain: null, cancellationToken).ConfigureAwait(false);
+        await new RunningMigrations(reader.Map, services).PrepareReadAsync(filter, grain: null, cancellationToken).ConfigureAwait(false);
 
         var shown = new ShownEntries(reader, services);
         var records = shown.ReadAsync(filter, grain: null, withValues: true, cancellationToken);

@@ -210,7 +210,7 @@ internal static class Alarms
         {
             When = "the silo lacks the setting of an unfinished move in; only degraded until all moves are complete",
             Remedy = "Keep its settings. 'orleans-replication stores' shows the progress.",
-            Check = By<StoreMovesCheck>,
+            Check = By<MigrationsCheck>,
         },
         new("streams", Warns, "Events are not delivered", "repair/alarms.md#events-are-not-delivered")
         {

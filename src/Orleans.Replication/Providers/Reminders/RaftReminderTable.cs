@@ -27,7 +27,7 @@ internal sealed class RaftReminderTable(IOptions<ClusterOptions> cluster, Func<G
     private readonly CancelledChanges<(GrainId Grain, string? Name)> _cancelled = new();
 
     /// <summary>Takes part in moves from and to other stores; null to ignore them.</summary>
-    public ReminderMoves? Moves { get; init; }
+    public ReminderMigrations? Moves { get; init; }
 
     /// <summary>Null for a table that grains do not use.</summary>
     public ProviderProbe? Probe { get; init; }

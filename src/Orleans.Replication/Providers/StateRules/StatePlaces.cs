@@ -13,10 +13,10 @@ internal sealed class StatePlaces(DataRoutes routes, [SiloClock] TimeProvider ti
     /// <summary>A client reads the catalog again after this time, so that it learns of a migration.</summary>
     private static readonly TimeSpan MaxCatalogAge = TimeSpan.FromSeconds(1);
 
-    private volatile Tuple<CatalogContent, RunningMoves>? _known;
+    private volatile Tuple<CatalogContent, RunningMigrations>? _known;
     private long _catalogReadAt;
 
-    public RunningMoves Moves => routes.View.Catalog is var catalog && _known is { } known && known.Item1 == catalog
+    public RunningMigrations Moves => routes.View.Catalog is var catalog && _known is { } known && known.Item1 == catalog
         ? known.Item2
         : (_known = new(catalog, new(DataMap.Of(catalog), services))).Item2;
 

@@ -22,7 +22,7 @@ internal sealed class StoredStateAccess<TState>(
 
     private IBuildGate? Gate => field ??= services.GetService<IBuildGate>();
 
-    private StateMoves Moves => field ??= StateMoves.Of(services, _provider);
+    private StateMigrations Moves => field ??= StateMigrations.Of(services, _provider);
 
     public override bool TryRead(ReadOnlySpan<byte> key, in StateRecord record, out object? state)
     {
@@ -44,9 +44,9 @@ internal sealed class StoredStateAccess<TState>(
 
     public override string? DescribeWaiting(ReadOnlySpan<byte> key, in StateRecord row)
     {
-        var (id, format) = MovedRows.ReadKey(key);
+        var (id, format) = MigratedRows.ReadKey(key);
         if (format is not (OldKeys.Redis or OldKeys.RedisByGrain or OldKeys.AdoNet)
-            || MovedRow.Decode(id.Key.AsSpan().ToArray(), row) is not { Payload: not null } found)
+            || MigratedRow.Decode(id.Key.AsSpan().ToArray(), row) is not { Payload: not null } found)
             return null;
         var fits = found.Owner is { } owner
             ? found.Expected is not null && owner.Grain.Type == source.GrainType && owner.Name == source.StateName
@@ -56,7 +56,7 @@ internal sealed class StoredStateAccess<TState>(
 
     public override async Task PlaceAsync(byte[] key, CancellationToken cancellationToken)
     {
-        var oldKey = MovedRows.ReadKey(key).Grain.Key.AsSpan().ToArray();
+        var oldKey = MigratedRows.ReadKey(key).Grain.Key.AsSpan().ToArray();
         if (await Moves.Rows.FindAsync(oldKey, cancellationToken).ConfigureAwait(false) is not { } row)
             return;
         if (row.Expected is not null)

@@ -56,7 +56,7 @@ public sealed class MissingPartsTests : IDisposable
     public async Task A_move_of_states_refuses(string part)
     {
         await AssertRefusesAsync(part, silo => silo.AddMemoryGrainStorage("other").MoveStatesTo("Default", "other"));
-        await AssertRefusesAsync(part, silo => StatesMoveIn.Add(silo.Services, "Default", null, (services, _) =>
+        await AssertRefusesAsync(part, silo => StateMigrationIn.Add(silo.Services, "Default", null, (services, _) =>
             new FakeStates(OldKeys.AdoNet) { Serializer = services.GetRequiredService<IGrainStorageSerializer>() }));
     }
 

@@ -21,7 +21,7 @@ internal sealed class BackupStatusReader(
     private readonly DateTimeOffset _started = time.GetUtcNow();
     private volatile Tuple<long, BackupLedger> _last = new(0, new());
 
-    /// <inheritdoc cref="MoveMark.StampOf"/>
+    /// <inheritdoc cref="MigrationMark.StampOf"/>
     public string MovesIn => StampOf(routes.View.Catalog);
 
     private bool IsMovingIn => FindNeeding(routes.View.Catalog).Count > 0;
@@ -115,19 +115,19 @@ internal sealed class BackupStatusReader(
                 + $"(attempt {chain.Failures}). {chain.Failure}");
     }
 
-    private string StampOf(CatalogContent catalog) => MoveMark.StampOf(catalog, FindNeeding(catalog));
+    private string StampOf(CatalogContent catalog) => MigrationMark.StampOf(catalog, FindNeeding(catalog));
 
     private List<string> FindNeeding(CatalogContent catalog)
     {
         try
         {
             return OldStoreNeed.Find(catalog, move =>
-                StoreMoveTable.Read(host.GetGroup(ReplicationGroups.Default).GetReader(StoreMoveTable.TableName), move));
+                MigrationTable.Read(host.GetGroup(ReplicationGroups.Default).GetReader(MigrationTable.TableName), move));
         }
         catch (Exception error) when (error is ReplicationException or RaftException or InvalidOperationException)
         {
             // The replica is not in service, so this silo takes no backup.
-            return [.. MoveMark.UnfinishedIn(catalog)];
+            return [.. MigrationMark.UnfinishedIn(catalog)];
         }
     }
 

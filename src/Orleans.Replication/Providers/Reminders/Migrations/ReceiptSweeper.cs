@@ -21,7 +21,7 @@ internal sealed class ReceiptSweeper(DataRoutes routes, IServiceProvider service
     {
         if (led.Group.Name != ReplicationGroups.Default)
             yield break;
-        var (mark, sweptWithMark) = (MoveMark.In(routes, DataNames.Reminders), led.Notes<StrongBox<bool?>>());
+        var (mark, sweptWithMark) = (MigrationMark.In(routes, DataNames.Reminders), led.Notes<StrongBox<bool?>>());
         var hasMark = mark.Exists;
         if (!IsOver(led.Group, routes.View.Catalog, mark))
             sweptWithMark.Value = null;
@@ -36,13 +36,13 @@ internal sealed class ReceiptSweeper(DataRoutes routes, IServiceProvider service
     }
 
     /// <summary>True if reminders have moved in, and the move neither runs nor needs its old store.</summary>
-    private bool IsOver(RaftGroup group, CatalogContent catalog, MoveMark mark)
+    private bool IsOver(RaftGroup group, CatalogContent catalog, MigrationMark mark)
     {
         if (catalog.Version == 0)
             return false;
-        var table = group.GetReader(StoreMoveTable.TableName);
-        return (mark.Exists || StoreMoveTable.Read(table, mark.Name) is { Passes: > 0 } or { RowsSoFar: > 0 })
-            && !OldStoreNeed.Find(catalog, move => StoreMoveTable.Read(table, move)).Contains(mark.Name)
-            && MoveSilos.Read(services, mark.Name) is var silos && silos.Lacking.Count == silos.All.Count;
+        var table = group.GetReader(MigrationTable.TableName);
+        return (mark.Exists || MigrationTable.Read(table, mark.Name) is { Passes: > 0 } or { RowsSoFar: > 0 })
+            && !OldStoreNeed.Find(catalog, move => MigrationTable.Read(table, move)).Contains(mark.Name)
+            && MigrationSilos.Read(services, mark.Name) is var silos && silos.Lacking.Count == silos.All.Count;
     }
 }

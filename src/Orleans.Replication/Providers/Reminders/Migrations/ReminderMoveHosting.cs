@@ -23,7 +23,7 @@ public static partial class RaftReplicationExtensions
         var options = StoreMoveOptions.Create(configureOptions);
         var create = OtherReminderTable.Capture(builder.UseRaftReminderService(), addOldProvider, options.ServiceId);
         var name = DataNames.Of(DataNames.MoveIn, DataNames.Reminders);
-        StoreMoves.Add(builder.Services, name, services => new RemindersMoveIn(services, create(services), options)
+        StoreMigrations.Add(builder.Services, name, services => new ReminderMigrationIn(services, create(services), options)
         {
             HasSecondProvider = builder.Services.Count(OtherReminderTable.IsTable) > 1,
         });
@@ -46,7 +46,7 @@ public static partial class RaftReplicationExtensions
         var options = StoreMoveOptions.Create(configureOptions);
         var create = OtherReminderTable.Capture(builder.UseRaftReminderService(), addTarget, serviceId: null);
         var name = DataNames.Of(DataNames.MoveOut, DataNames.Reminders);
-        StoreMoves.Add(builder.Services, name, services => new RemindersMoveOut(services, create(services), options));
+        StoreMigrations.Add(builder.Services, name, services => new ReminderMigrationOut(services, create(services), options));
         return builder;
     }
 }

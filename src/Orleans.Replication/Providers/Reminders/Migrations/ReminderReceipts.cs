@@ -9,7 +9,7 @@ using Orleans.Replication.Raft.Model;
 namespace Orleans.Replication.Providers.Reminders.Migrations;
 
 /// <summary>
-/// Deletes receipts of <see cref="RemindersMoveIn"/>. That never lets a removed reminder return by itself: the move
+/// Deletes receipts of <see cref="ReminderMigrationIn"/>. That never lets a removed reminder return by itself: the move
 /// first notes that it has forgotten removals (<see cref="ForgottenClears"/>), and then holds new rows back for the
 /// operator.
 /// </summary>
@@ -20,7 +20,7 @@ internal sealed class ReminderReceipts(IServiceProvider services)
     /// </summary>
     public static readonly TimeSpan NeverCopied = TimeSpan.MinValue;
 
-    private readonly GrainRecords _records = new(services, ReminderMoves.RouteOf(services), ReminderStateTable.TableName);
+    private readonly GrainRecords _records = new(services, ReminderMigrations.RouteOf(services), ReminderStateTable.TableName);
 
     /// <summary>Returns the service id under which the receipts are stored.</summary>
     public static string ServiceOf(IServiceProvider services) =>
@@ -46,7 +46,7 @@ internal sealed class ReminderReceipts(IServiceProvider services)
                     record => isForgotten || ReminderRecord.Decode(record.Value).Period == NeverCopied).ToList();
                 if (spare.Count == 0)
                     continue;
-                await StoreMoveTable.ChangeAsync(routes, move, Acceptance.HoldAgain, cancellationToken).ConfigureAwait(false);
+                await MigrationTable.ChangeAsync(routes, move, Acceptance.HoldAgain, cancellationToken).ConfigureAwait(false);
                 var deletions = spare.Select(record =>
                     (ReminderStateTable.ReadKey(record.Key.Span).Grain,
                         new[] { LoadedRecord.Delete(record.Key, record.Version) }));

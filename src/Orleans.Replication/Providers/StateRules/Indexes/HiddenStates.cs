@@ -6,7 +6,7 @@ namespace Orleans.Replication.Providers.StateRules.Indexes;
 
 /// <summary>Why an index or a feed may lack states that grains have stored.</summary>
 /// <param name="IsCertain">False if a wrapper of the storage may still pass them on.</param>
-internal sealed record Diversion(string Reason, bool IsCertain);
+internal sealed record HiddenProvider(string Reason, bool IsCertain);
 
 /// <summary>Finds out whether the grains of this silo store a state where its index or its feed looks for it.</summary>
 internal sealed class HiddenStates
@@ -28,7 +28,7 @@ internal sealed class HiddenStates
 
     /// <param name="reader">"index" or "feed".</param>
     /// <returns>Null if they do.</returns>
-    public async Task<Diversion?> FindAsync(DeclaredState state, string reader, CancellationToken cancellationToken)
+    public async Task<HiddenProvider?> FindAsync(DeclaredState state, string reader, CancellationToken cancellationToken)
     {
         var (type, name, provider) = (state.Source.GrainType, state.Source.StateName, state.Source.Provider);
         if (!_probes.TryGetValue(state, out var probe) || !probe.HasOther || probe.States.HasArrived(type, name))

@@ -216,7 +216,7 @@ internal sealed class StateIndexes(
             throw Incomplete(index.Name, $"The catalog lacks '{index.Source.Provider}'.");
 
         // A waiting row and its state can be in different shards. One read could miss both while the grain takes the row.
-        if (groups.Count > 1 && MoveMark.In(routes, index.Source.Provider).Exists)
+        if (groups.Count > 1 && MigrationMark.In(routes, index.Source.Provider).Exists)
             await groups.ForEachAsync(CheckAsync, cancellationToken).ConfigureAwait(false);
         return groups;
 

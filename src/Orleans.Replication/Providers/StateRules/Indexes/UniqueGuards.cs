@@ -23,7 +23,7 @@ internal sealed class UniqueGuards(DeclaredRules own, SiloRules silos, DataRoute
         if (own.Unique.Length == 0)
             return;
         RequireNoShards(new(version: 1, services.GetRequiredService<IClaimSource>().Own), "its settings name");
-        var moves = services.GetServices<StoreMove>().Select(move => move.Mark).Where(mark => mark.IsMoveIn).ToList();
+        var moves = services.GetServices<Migration>().Select(move => move.Mark).Where(mark => mark.IsMoveIn).ToList();
         foreach (var (index, state, _) in own.Unique)
         {
             if (moves.Find(move => move.Provider == state.Source.Provider) is not { } move)

@@ -61,7 +61,7 @@ internal sealed class TriggerIndexes(DataRoutes routes, [SiloClock] TimeProvider
         var provider = header.Source.Provider;
         if (NoteOf(header) != trigger || catalog.PlaceOf(provider) is not { } place)
             return null;
-        var isComplete = !new RunningMoves(DataMap.Of(catalog), services: null).IsCopying(provider);
+        var isComplete = !new RunningMigrations(DataMap.Of(catalog), services: null).IsCopying(provider);
         var first = header.Keys.Entries([], end: null) with { MaxRecords = 1 };
         foreach (var group in DataMap.GroupsOf(catalog, place))
         {

@@ -11,12 +11,12 @@ internal sealed partial class BackgroundReviews(IServiceProvider services, ILogg
 {
     private readonly ILogger _logger = loggers.CreateLogger(LogCategories.StoreMoves);
     private readonly CancellationTokenSource _stop = new();
-    private readonly Dictionary<StateMoves, Task<bool>> _reviews = [];
+    private readonly Dictionary<StateMigrations, Task<bool>> _reviews = [];
 
-    public bool Start(MoveMark mark)
+    public bool Start(MigrationMark mark)
     {
         if (!mark.IsCopied || DataNames.Split(DataNames.Split(mark.Name).Name) is not (DataNames.Storage, var name)
-            || services.GetKeyedService<StateMoves>(name) is not { Routes.HasReplicas: true } moves)
+            || services.GetKeyedService<StateMigrations>(name) is not { Routes.HasReplicas: true } moves)
             return false;
         _ = ShareAsync(moves);
         return true;
@@ -24,7 +24,7 @@ internal sealed partial class BackgroundReviews(IServiceProvider services, ILogg
 
     /// <summary>Waits until the rows that an earlier release has misplaced are recovered.</summary>
     /// <exception cref="ReplicationUnavailableException">They are not.</exception>
-    public async Task RequireRecoveredAsync(StateMoves moves, CancellationToken cancellationToken)
+    public async Task RequireRecoveredAsync(StateMigrations moves, CancellationToken cancellationToken)
     {
         if (!await moves.Unchecked.NeedRecoveryAsync(cancellationToken).ConfigureAwait(false)
             || (moves.Routes.HasReplicas && await ShareAsync(moves).WaitAsync(cancellationToken).ConfigureAwait(false)))
@@ -41,7 +41,7 @@ internal sealed partial class BackgroundReviews(IServiceProvider services, ILogg
         _stop.Dispose();
     }
 
-    private Task<bool> ShareAsync(StateMoves moves)
+    private Task<bool> ShareAsync(StateMigrations moves)
     {
         lock (_reviews)
         {
@@ -51,7 +51,7 @@ internal sealed partial class BackgroundReviews(IServiceProvider services, ILogg
         }
     }
 
-    private async Task<bool> TryReviewAsync(StateMoves moves)
+    private async Task<bool> TryReviewAsync(StateMigrations moves)
     {
         var name = moves.InMark.Name;
         try
@@ -62,7 +62,7 @@ internal sealed partial class BackgroundReviews(IServiceProvider services, ILogg
                 LogUnplaced(name, string.Join(' ', census.Listed.Select(rows => new UnplacedRows(rows))));
 
             // Rows that were accepted meanwhile need another review.
-            var saved = await StoreMoveTable.ChangeAsync(
+            var saved = await MigrationTable.ChangeAsync(
                 moves.Routes, name, progress => progress.IsReviewed = !(census.HasHeldRows && progress.HasReleased(moves.InMark.Store)),
                 _stop.Token).ConfigureAwait(false);
             return saved.IsReviewed || await TryReviewAsync(moves).ConfigureAwait(false);

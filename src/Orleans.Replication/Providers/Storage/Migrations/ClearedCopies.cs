@@ -8,9 +8,9 @@ namespace Orleans.Replication.Providers.Storage.Migrations;
 /// hash, and no class of that provider fits it. The rows keep their hashes, so no comparison copies them again.
 /// </summary>
 /// <param name="providers">All storage providers of this silo.</param>
-internal sealed class ClearedCopies(StateMoves own, IReadOnlyList<StateMoves> providers)
+internal sealed class ClearedCopies(StateMigrations own, IReadOnlyList<StateMigrations> providers)
 {
-    private IEnumerable<StateMoves> Neighbors => providers.Where(other =>
+    private IEnumerable<StateMigrations> Neighbors => providers.Where(other =>
         other != own && other.InMark.KeyFormat == own.InMark.KeyFormat && other.InMark.Store == own.InMark.Store);
 
     /// <summary>Runs after a state was cleared, or may have been. Does not fail, because the clear has taken effect.</summary>
@@ -41,7 +41,7 @@ internal sealed class ClearedCopies(StateMoves own, IReadOnlyList<StateMoves> pr
     /// Drops this provider's copies of states that were cleared in another one: before the copy arrived, or under an
     /// earlier release.
     /// </summary>
-    public async Task CatchUpAsync(IReadOnlyList<MovedRow> page, CancellationToken cancellationToken)
+    public async Task CatchUpAsync(IReadOnlyList<MigratedRow> page, CancellationToken cancellationToken)
     {
         foreach (var other in Neighbors)
         {
@@ -53,14 +53,14 @@ internal sealed class ClearedCopies(StateMoves own, IReadOnlyList<StateMoves> pr
             var states =
                 await other.Rows.FindStatesAsync(taken.Select(one => one.Owner), cancellationToken).ConfigureAwait(false);
             var cleared = taken.Where(
-                one => MovedRow.HashOf(states[one.Owner]) == 0 && !other.Rows.IsBlank(one.Owner, states[one.Owner]));
+                one => MigratedRow.HashOf(states[one.Owner]) == 0 && !other.Rows.IsBlank(one.Owner, states[one.Owner]));
             await own.Rows.PutAsync([.. cleared.Select(one => one.Row with { Payload = null })], cancellationToken)
                 .ConfigureAwait(false);
         }
     }
 
     /// <summary>True if the row has the value of this state, and the state is cleared.</summary>
-    private async Task<bool> IsClearedCopyAsync(StateId state, MovedRow row, CancellationToken cancellationToken)
+    private async Task<bool> IsClearedCopyAsync(StateId state, MigratedRow row, CancellationToken cancellationToken)
     {
         // An import can bring a row whose owner was chosen by its key alone.
         var owns = row.IsWaiting
@@ -69,10 +69,10 @@ internal sealed class ClearedCopies(StateMoves own, IReadOnlyList<StateMoves> pr
                 && !(row.IsShared && await own.Owners.CanReadAsync(state, row, cancellationToken).ConfigureAwait(false) == false);
         return owns
             && await own.Rows.Records.FindAsync(own.Rows.KeyOf(state), cancellationToken).ConfigureAwait(false) is { } record
-            && MovedRow.HashOf(record) == 0;
+            && MigratedRow.HashOf(record) == 0;
     }
 
-    private async Task DropFromAsync(StateMoves other, StateId state, MovedRow row, CancellationToken cancellationToken)
+    private async Task DropFromAsync(StateMigrations other, StateId state, MigratedRow row, CancellationToken cancellationToken)
     {
         if (await other.Rows.FindAsync(row.Key, cancellationToken).ConfigureAwait(false) is not { } copy
             || copy.Hash != row.Hash)
@@ -88,7 +88,7 @@ internal sealed class ClearedCopies(StateMoves own, IReadOnlyList<StateMoves> pr
         if (copy is { IsShared: false, Expected: null } && copy.Owner == state && !other.HasMoveOut
             && own.Known.Fits(own.Provider, row.Key)
             && await other.Rows.Records.FindAsync(key, cancellationToken).ConfigureAwait(false) is StateRecord record
-            && MovedRow.HashOf(record) == row.Hash)
+            && MigratedRow.HashOf(record) == row.Hash)
             await other.Rows.Records.PutAsync([(key, GrainRecord.Tombstone, record.Version)], cancellationToken)
                 .ConfigureAwait(false);
     }

@@ -14,9 +14,9 @@ namespace Orleans.Replication.Providers.Storage.Migrations;
 /// What a migration adds to the reads and changes of <see cref="RaftGrainStorage"/>. A state without a record gets its
 /// row from the old store, and each change also goes to the target.
 /// </summary>
-internal sealed class MigrationSteps(StateRecords records, StateMoves moves, OldRowGuard guard, BackgroundReviews reviews)
+internal sealed class MigrationSteps(StateRecords records, StateMigrations moves, OldRowGuard guard, BackgroundReviews reviews)
 {
-    /// <inheritdoc cref="StateMoves.IsMoving"/>
+    /// <inheritdoc cref="StateMigrations.IsMoving"/>
     public bool IsMoving => moves.IsMoving;
 
     /// <summary>Ask before the record is read: a migration may end during the read.</summary>
@@ -28,15 +28,15 @@ internal sealed class MigrationSteps(StateRecords records, StateMoves moves, Old
     public static void AddTo(IServiceCollection services, string name)
     {
         var catalogName = DataNames.Of(DataNames.Storage, name);
-        services.TryAddKeyedSingleton(name, (provider, _) => new StateMoves(provider, name));
-        services.TryAddKeyedSingleton<IRemovalNotes>(catalogName, (provider, _) => StateMoves.Of(provider, name));
+        services.TryAddKeyedSingleton(name, (provider, _) => new StateMigrations(provider, name));
+        services.TryAddKeyedSingleton<IRemovalNotes>(catalogName, (provider, _) => StateMigrations.Of(provider, name));
         services.TryAddSingleton<OldRowGuard>();
         services.TryAddSingleton<IOldRowGuard>(provider => provider.GetRequiredService<OldRowGuard>());
         services.TryAddSingleton<BackgroundReviews>();
         services.TryAddSingleton<IRowReviews>(provider => provider.GetRequiredService<BackgroundReviews>());
         services.TryAddKeyedSingleton(name, (provider, _) => new MigrationSteps(
             provider.GetRequiredKeyedService<StateRecords>(name),
-            StateMoves.Of(provider, name),
+            StateMigrations.Of(provider, name),
             provider.GetRequiredService<OldRowGuard>(),
             provider.GetRequiredService<BackgroundReviews>()));
     }
@@ -47,7 +47,7 @@ internal sealed class MigrationSteps(StateRecords records, StateMoves moves, Old
     /// <summary>Returns the record that was read, or the one that the state gets from its old row.</summary>
     public async Task<StateRecord?> AfterReadAsync<T>(StateId state, StateRecord? record, CancellationToken cancellationToken)
     {
-        var isBlank = record is null || (TransactionFence.Guards(typeof(T)) && MovedRow.HashOf(record) == 0);
+        var isBlank = record is null || (TransactionFence.Guards(typeof(T)) && MigratedRow.HashOf(record) == 0);
         if (!isBlank || !await AdoptAsync(state, typeof(T), cancellationToken).ConfigureAwait(false))
             return record;
         var adopted = await records.FindAsync(state.Grain, state.Name, cancellationToken).ConfigureAwait(false);
@@ -122,7 +122,7 @@ internal sealed class MigrationSteps(StateRecords records, StateMoves moves, Old
     public async Task<bool> HasVersionAsync(StateId state, long version) =>
         (await records.FindAsync(state.Grain, state.Name, CancellationToken.None).ConfigureAwait(false))?.Version == version;
 
-    /// <inheritdoc cref="StateMoves.NeedsTombstoneAsync(StateId, CancellationToken)"/>
+    /// <inheritdoc cref="StateMigrations.NeedsTombstoneAsync(StateId, CancellationToken)"/>
     public Task<bool> NeedsTombstoneAsync(StateId state, CancellationToken cancellationToken) =>
         moves.NeedsTombstoneAsync(state, cancellationToken);
 

@@ -13,10 +13,10 @@ internal sealed class OldRowGuard(IServiceProvider services) : IOldRowGuard
     public bool IsAnyMovingIn => Array.Exists(Providers, static moves => moves.IsMovingIn);
 
     /// <summary>All storage providers of this silo.</summary>
-    public StateMoves[] Providers => field ??=
+    public StateMigrations[] Providers => field ??=
     [
         .. services.GetServices<ProviderClaim>().Select(claim => DataNames.Split(claim.Name)).Distinct()
-            .Where(claim => claim.Kind == DataNames.Storage).Select(claim => StateMoves.Of(services, claim.Name)),
+            .Where(claim => claim.Kind == DataNames.Storage).Select(claim => StateMigrations.Of(services, claim.Name)),
     ];
 
     public async Task RequireNoRowAsync(GrainId grain, string stateName)
@@ -38,14 +38,14 @@ internal sealed class OldRowGuard(IServiceProvider services) : IOldRowGuard
     }
 
     /// <summary>The same for a state of grain storage that has neither a record nor a row.</summary>
-    public async Task RequireNoRowAsync(StateMoves own, StateId state, CancellationToken cancellationToken)
+    public async Task RequireNoRowAsync(StateMigrations own, StateId state, CancellationToken cancellationToken)
     {
         await RequireNotMistakenAsync(own, state, cancellationToken).ConfigureAwait(false);
         foreach (var moves in Providers.Where(moves => !own.HasMoveIn || moves.Store != own.Store))
             await AskOtherAsync(moves, state, cancellationToken).ConfigureAwait(false);
     }
 
-    private static async Task AskOtherAsync(StateMoves moves, StateId state, CancellationToken cancellationToken)
+    private static async Task AskOtherAsync(StateMigrations moves, StateId state, CancellationToken cancellationToken)
     {
         try
         {
@@ -58,14 +58,14 @@ internal sealed class OldRowGuard(IServiceProvider services) : IOldRowGuard
         }
     }
 
-    private static async Task RequireNotStrandedAsync(StateMoves moves, StateId state, CancellationToken cancellationToken)
+    private static async Task RequireNotStrandedAsync(StateMigrations moves, StateId state, CancellationToken cancellationToken)
     {
         var key = OldKeys.Of(moves.Placement.Format, state);
         if (await JudgeAsync(moves, key, cancellationToken).ConfigureAwait(false) is { IsStranded: true, Fault: { } fault })
             await RequireAcceptedAsync(moves, state, fault, cancellationToken).ConfigureAwait(false);
     }
 
-    private static async Task RequireNotMistakenAsync(StateMoves moves, StateId state, CancellationToken cancellationToken)
+    private static async Task RequireNotMistakenAsync(StateMigrations moves, StateId state, CancellationToken cancellationToken)
     {
         if (moves.IsMovingIn && moves.Placement is { Format: not OldKeys.AdoNet } placement
             && OldKeys.Mistaken(placement.Format, state) is { } key && placement.IsMistaken(key)
@@ -74,7 +74,7 @@ internal sealed class OldRowGuard(IServiceProvider services) : IOldRowGuard
     }
 
     /// <returns>Null if there is no such row.</returns>
-    private static async Task<RowVerdict?> JudgeAsync(StateMoves moves, byte[] key, CancellationToken cancellationToken)
+    private static async Task<RowVerdict?> JudgeAsync(StateMigrations moves, byte[] key, CancellationToken cancellationToken)
     {
         var source = moves.IsMovingIn ? moves.In : null;
         if (await moves.Rows.FindAsync(key, cancellationToken).ConfigureAwait(false) is { } row)
@@ -84,11 +84,11 @@ internal sealed class OldRowGuard(IServiceProvider services) : IOldRowGuard
             : null;
     }
 
-    private static async Task RequireAcceptedAsync(StateMoves moves, StateId state, RowKind fault, CancellationToken cancellationToken)
+    private static async Task RequireAcceptedAsync(StateMigrations moves, StateId state, RowKind fault, CancellationToken cancellationToken)
     {
         var name = moves.InMark.Name;
         if (moves.InMark.Exists
-            && (await StoreMoveTable.ReadAsync(moves.Routes, name, cancellationToken).ConfigureAwait(false)).HasAccepted(fault, moves.Store))
+            && (await MigrationTable.ReadAsync(moves.Routes, name, cancellationToken).ConfigureAwait(false)).HasAccepted(fault, moves.Store))
             return;
         throw new ReplicationConfigurationException(
             $"The {state} would start empty, although it has a row from the old store. {fault.Text}. {fault.Remedy} To let such grains "

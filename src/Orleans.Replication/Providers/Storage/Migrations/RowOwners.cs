@@ -4,7 +4,7 @@ namespace Orleans.Replication.Providers.Storage.Migrations;
 /// Decides whose a waiting row is, for changes that do not come from its grain. The key alone does not tell: in SQL, the
 /// rows of all classes with Guid keys and the same state name look alike, and a class may not be deployed yet.
 /// </summary>
-internal sealed class RowOwners(StateMoves moves, PayloadCheck payloads)
+internal sealed class RowOwners(StateMigrations moves, PayloadCheck payloads)
 {
     /// <summary>
     /// Returns the only state that fits the key of a row and can read it. A class whose type this silo does not know may be
@@ -12,7 +12,7 @@ internal sealed class RowOwners(StateMoves moves, PayloadCheck payloads)
     /// </summary>
     /// <param name="typeOf">Knows the types of further states, whose classes this silo does not host.</param>
     /// <returns>Null if there is no such state in this provider.</returns>
-    public async ValueTask<RowReader?> FindAsync(MovedRow row, Func<StateId, Type?>? typeOf, CancellationToken cancellationToken)
+    public async ValueTask<RowReader?> FindAsync(MigratedRow row, Func<StateId, Type?>? typeOf, CancellationToken cancellationToken)
     {
         List<(RowReader Reader, bool MayOwn)> able = [];
         foreach (var reader in moves.Known.ReadersOf(row.Key))
@@ -30,7 +30,7 @@ internal sealed class RowOwners(StateMoves moves, PayloadCheck payloads)
     }
 
     /// <returns>Null if this silo does not know the type of the state.</returns>
-    public async ValueTask<bool?> CanReadAsync(StateId state, MovedRow row, CancellationToken cancellationToken) =>
+    public async ValueTask<bool?> CanReadAsync(StateId state, MigratedRow row, CancellationToken cancellationToken) =>
         moves.Declarations.TypeOf(moves.Provider, state) is { } type
             ? await payloads.FindErrorAsync(type, row.Payload, cancellationToken).ConfigureAwait(false) is null
             : null;
@@ -39,7 +39,7 @@ internal sealed class RowOwners(StateMoves moves, PayloadCheck payloads)
     /// <inheritdoc cref="FindAsync" path="/param"/>
     public async Task PlaceAsync(StateId state, Func<StateId, Type?>? typeOf, CancellationToken cancellationToken)
     {
-        if (state.Grain.Type == MovedRow.Type
+        if (state.Grain.Type == MigratedRow.Type
             || await moves.Rows.FindAsync(state, cancellationToken).ConfigureAwait(false) is not { } row
             || (row.Expected is null && (row.Payload is null || row.Owner == state)))
             return;

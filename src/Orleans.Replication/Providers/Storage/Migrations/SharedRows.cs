@@ -29,7 +29,7 @@ internal sealed class SharedRows(IGrainStorage target)
         ? $"row '{InTable($"{state.Grain}")}|{InTable(state.Name)}' (Azure Table Storage writes _ for each of / \\ # ?)"
         : OldRow.Describe(OldKeys.Of(OldKeys.AdoNet, state));
 
-    public static async Task<SharedRows> FindAsync(MovedRows rows, IGrainStorage target, CancellationToken cancellationToken)
+    public static async Task<SharedRows> FindAsync(MigratedRows rows, IGrainStorage target, CancellationToken cancellationToken)
     {
         var shared = new SharedRows(target);
         foreach (var group in rows.Records.Route.All().Where(_ => AreCommonIn(target)))
@@ -37,7 +37,7 @@ internal sealed class SharedRows(IGrainStorage target)
             await foreach (var page in group.ScanAsync(new(GrainStorageTable.TableName, [rows.AllRecords]), cancellationToken).ConfigureAwait(false))
             {
                 foreach (var record in page.Records)
-                    shared.Add(MovedRows.ReadKey(record.Key.Span), MovedRow.HashOf(new StateRecord(record.Value, record.Version)));
+                    shared.Add(MigratedRows.ReadKey(record.Key.Span), MigratedRow.HashOf(new StateRecord(record.Value, record.Version)));
             }
         }
 
@@ -59,7 +59,7 @@ internal sealed class SharedRows(IGrainStorage target)
 
     private void Add(StateId state, ulong value)
     {
-        if (value == 0 || state.Grain.Type == MovedRow.Type)
+        if (value == 0 || state.Grain.Type == MigratedRow.Type)
             return;
         var row = RowOf(state);
         if (_values.ContainsKey(row) is var isKnown && (isKnown || _values.Count < MaxRows))

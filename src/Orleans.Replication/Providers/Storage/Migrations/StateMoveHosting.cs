@@ -32,9 +32,9 @@ public static partial class RaftReplicationExtensions
         ArgumentException.ThrowIfNullOrEmpty(name);
         ArgumentException.ThrowIfNullOrEmpty(target);
         var options = StoreMoveOptions.Create(configureOptions);
-        StoreMoves.Add(builder.Services, StateMoves.NameOf(DataNames.MoveOut, name), services =>
+        StoreMigrations.Add(builder.Services, StateMigrations.NameOf(DataNames.MoveOut, name), services =>
             target != name && services.GetRequiredService<IServiceProviderIsKeyedService>().IsKeyedService(typeof(IGrainStorage), target)
-                ? new StatesMoveOut(services, StateMoves.Of(services, name), target, options)
+                ? new StateMigrationOut(services, StateMigrations.Of(services, name), target, options)
                 : throw new OrleansConfigurationException(
                     $"The states of '{name}' cannot move to '{target}'. Name another storage provider of this silo."));
         StartCheck.AddTo(builder.Services, parts => SystemStates.Require(parts, $"The move of states out of '{name}'"));

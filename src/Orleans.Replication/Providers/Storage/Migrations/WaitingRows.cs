@@ -33,7 +33,7 @@ internal sealed class WaitingRows(EntryReader reader, DataProvider provider, str
 
     private string ProviderName => field ??= DataNames.Split(provider.Name).Name;
 
-    private StateMoves? Moves => services?.GetKeyedService<StateMoves>(ProviderName);
+    private StateMigrations? Moves => services?.GetKeyedService<StateMigrations>(ProviderName);
 
     public async IAsyncEnumerable<EntryRecord> ReadAsync(
         StateFilter filter, GrainId? grain, [EnumeratorCancellation] CancellationToken cancellationToken)
@@ -43,7 +43,7 @@ internal sealed class WaitingRows(EntryReader reader, DataProvider provider, str
         await foreach (var page in keys.Chunk(PageRows).WithCancellation(cancellationToken).ConfigureAwait(false))
         {
             var records = await FindAsync(page.Select(StateOf), withValues: true, cancellationToken).ConfigureAwait(false);
-            List<(MovedRow Row, RowReader Reader)> certain = [];
+            List<(MigratedRow Row, RowReader Reader)> certain = [];
             foreach (var row in records.Select(pair => Decode(pair.Key.Grain, pair.Value))
                 .Where(row => row.Payload is not null))
             {
@@ -82,7 +82,7 @@ internal sealed class WaitingRows(EntryReader reader, DataProvider provider, str
     public async Task<List<EntryId>> FindFittingAsync(IReadOnlyList<EntryId> entries, CancellationToken cancellationToken)
     {
         var rows = entries.Select(entry => (Entry: entry, Key: OldKeys.Of(format, new(entry.Grain, entry.Name))))
-            .Where(one => one.Key.Length <= MovedRows.MaxKeyBytesOf(ProviderName))
+            .Where(one => one.Key.Length <= MigratedRows.MaxKeyBytesOf(ProviderName))
             .ToLookup(one => StateOf(one.Key), one => one.Entry);
         var found = await FindAsync(rows.Select(same => same.Key), withValues: false, cancellationToken)
             .ConfigureAwait(false);
@@ -100,7 +100,7 @@ internal sealed class WaitingRows(EntryReader reader, DataProvider provider, str
     {
         if (_returned.Count == 0)
             return stored;
-        if (stored.Entry.Grain.Type != MovedRow.Type)
+        if (stored.Entry.Grain.Type != MigratedRow.Type)
             return _returned.Contains(XxHash3.HashToUInt64(stored.Record.Key.Span)) ? null : stored;
         if (stored.Entry.Name != format || stored.Record.Value.IsEmpty
             || Decode(stored.Entry.Grain, stored.Record) is not { IsWaiting: true } row
@@ -114,11 +114,11 @@ internal sealed class WaitingRows(EntryReader reader, DataProvider provider, str
     public Task PlaceAsync(EntryId entry, CancellationToken cancellationToken) =>
         Moves?.Owners.PlaceAsync(new(entry.Grain, entry.Name), typeOf: null, cancellationToken) ?? Task.CompletedTask;
 
-    private static MovedRow Decode(GrainId row, ScannedRecord record) =>
-        MovedRow.Decode(row.Key.AsSpan().ToArray(), new StateRecord(record.Value, record.Version))!;
+    private static MigratedRow Decode(GrainId row, ScannedRecord record) =>
+        MigratedRow.Decode(row.Key.AsSpan().ToArray(), new StateRecord(record.Value, record.Version))!;
 
     /// <summary>Without the type of a state, a row is shown by its key alone. It is never placed for that reason.</summary>
-    private async ValueTask<RowReader?> FindOwnerAsync(MovedRow row, CancellationToken cancellationToken) =>
+    private async ValueTask<RowReader?> FindOwnerAsync(MigratedRow row, CancellationToken cancellationToken) =>
         _known.FindCertain(provider.Name, row.Key) is var only && Moves is { } moves
         && (only is null || moves.Declarations.TypeOf(provider.Name, only.Value.State) is not null)
             ? await moves.Owners.FindAsync(row, typeOf: null, cancellationToken).ConfigureAwait(false)
@@ -131,13 +131,13 @@ internal sealed class WaitingRows(EntryReader reader, DataProvider provider, str
     {
         var type = grain?.Type ?? filter.GrainType;
         List<string> names = type is not { } known ? [] : filter.Name is { } name ? [name] : [.. _known.NamesOf(known)];
-        if (type == MovedRow.Type)
+        if (type == MigratedRow.Type)
             return AsyncEnumerable.Empty<byte[]>();
         if (grain is { } one)
         {
-            // Such a row cannot have been stored (MovedRows.Refuse), and its key could not be built.
+            // Such a row cannot have been stored (MigratedRows.Refuse), and its key could not be built.
             return names.Select(state => OldKeys.Of(format, new(one, state)))
-                .Where(key => key.Length <= MovedRows.MaxKeyBytesOf(ProviderName))
+                .Where(key => key.Length <= MigratedRows.MaxKeyBytesOf(ProviderName))
                 .DistinctBy(key => new IdSpan(key)).ToAsyncEnumerable();
         }
 
@@ -148,7 +148,7 @@ internal sealed class WaitingRows(EntryReader reader, DataProvider provider, str
             .Select(row => row.Entry.Grain.Key.AsSpan().ToArray());
 
         StateFilter RowsFrom(string start) =>
-            new() { Provider = provider.Name, GrainType = MovedRow.Type, KeyPrefix = start, Name = format };
+            new() { Provider = provider.Name, GrainType = MigratedRow.Type, KeyPrefix = start, Name = format };
     }
 
     private async Task<Dictionary<StateId, ScannedRecord>> FindAsync(
@@ -159,13 +159,13 @@ internal sealed class WaitingRows(EntryReader reader, DataProvider provider, str
         {
             await foreach (var record in reader.FindAsync(
                 same.Key, provider.Layout.Table, same, withValues, cancellationToken).ConfigureAwait(false))
-                found[MovedRows.ReadKey(record.Key.Span)] = record;
+                found[MigratedRows.ReadKey(record.Key.Span)] = record;
         }
 
         return found;
     }
 
-    private StateId StateOf(byte[] rowKey) => new(new GrainId(MovedRow.Type, new IdSpan(rowKey)), format);
+    private StateId StateOf(byte[] rowKey) => new(new GrainId(MigratedRow.Type, new IdSpan(rowKey)), format);
 
     private EntryId EntryOf(StateId state) => new(provider.Name, state.Grain, state.Name);
 

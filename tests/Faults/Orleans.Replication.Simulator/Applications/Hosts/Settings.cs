@@ -268,7 +268,7 @@ internal sealed record Settings(OtherStore OldStore, OtherStore NextStore)
             .UseRaftReminderService(options => options.Group = Place);
         if (Store == StorePhase.MovingIn)
         {
-            StatesMoveIn.Add(silo.Services, "Default", ConfigureMoveIn, (services, _) => OldStore.Open(services));
+            StateMigrationIn.Add(silo.Services, "Default", ConfigureMoveIn, (services, _) => OldStore.Open(services));
             silo.MoveRemindersFrom(OldStore.AddReminders);
         }
         else if (Store == StorePhase.MovingOut)

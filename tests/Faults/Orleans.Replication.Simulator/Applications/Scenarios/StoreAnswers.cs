@@ -215,7 +215,7 @@ internal static class StoreAnswers
         await world.Deployment.RestartAsync(moving);
         await terminal.RequireAsync("stores --check");
 
-        await AddAndRemoveAsync(RemindersMoveIn.MaxRemovals + 1);
+        await AddAndRemoveAsync(ReminderMigrationIn.MaxRemovals + 1);
         await terminal.RequireAsync("stores compare move-in/reminders");
         await terminal.RequireAsync("stores --check");
         await RequireReceiptsAsync(1);

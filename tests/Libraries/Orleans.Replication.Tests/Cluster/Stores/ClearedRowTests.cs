@@ -97,7 +97,7 @@ public sealed class ClearedRowTests : StoreMoveSteps
 
     private static async Task<List<bool>> HavePayloadsAsync(TestSilos silos, string provider, params StateId[] states)
     {
-        var rows = StateMoves.Of(silos.Services(0), provider).Rows;
+        var rows = StateMigrations.Of(silos.Services(0), provider).Rows;
         return [.. (await Task.WhenAll(states.Select(state => rows.FindAsync(state, Token))))
             .Select(row => row!.Payload is not null)];
     }

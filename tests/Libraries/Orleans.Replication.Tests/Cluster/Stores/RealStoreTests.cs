@@ -194,8 +194,8 @@ public sealed class RealStoreTests : IDisposable
             setting(silo.AddRaftGrainStorage(Notes.Provider, options => (options.Group, options.DeleteStateOnClear) = ("notes", true)));
         });
         await WaitAsync("the silos to know each other", () =>
-            Task.FromResult(MoveSilos.Read(silos.Services(0), StatesIn) is { All.Count: 3, Lacking: [] }));
-        var runner = Enumerable.Range(0, 3).Single(silo => silos.Address(silo).Equals(MoveSilos.Read(silos.Services(0), StatesIn).Runner));
+            Task.FromResult(MigrationSilos.Read(silos.Services(0), StatesIn) is { All.Count: 3, Lacking: [] }));
+        var runner = Enumerable.Range(0, 3).Single(silo => silos.Address(silo).Equals(MigrationSilos.Read(silos.Services(0), StatesIn).Runner));
         var survivor = silos.Services((runner + 1) % 3);
         await WhileWritingAsync(survivor, async () =>
         {

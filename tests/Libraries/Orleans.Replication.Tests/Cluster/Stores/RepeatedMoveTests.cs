@@ -92,7 +92,7 @@ public sealed class RepeatedMoveTests : StoreMoveSteps
         await RestartAsync(silos, silo => silo.UseRaftReminderService());
         var routes = silos.Services(0).GetRequiredService<DataRoutes>();
 
-        await StoreMoveTable.ChangeAsync(routes, RemindersIn, progress => progress.Passes = 1, TestContext.Current.CancellationToken);
+        await MigrationTable.ChangeAsync(routes, RemindersIn, progress => progress.Passes = 1, TestContext.Current.CancellationToken);
 
         Assert.Equal(StoreMovePhase.Waiting, (await silos.Services(0).StatusAsync(RemindersIn)).Phase);
     }
@@ -103,13 +103,13 @@ public sealed class RepeatedMoveTests : StoreMoveSteps
         var (old, token) = (new FakeStates(OldKeys.Redis), TestContext.Current.CancellationToken);
         await using var silos = await StartAsync(MoveIn(old, [X]));
         await WaitAsync(silos, In, StoreMovePhase.Complete);
-        var (rows, moves) = (StateMoves.Of(silos.Services(0), Notes.Provider).Rows, silos.Services(0).GetRequiredService<IStoreMoves>());
+        var (rows, moves) = (StateMigrations.Of(silos.Services(0), Notes.Provider).Rows, silos.Services(0).GetRequiredService<IStoreMoves>());
         old.Put(X, "late");
 
         // The first of the three writes of a hand-over.
         var (row, record) = ((await rows.FindAsync(X, token))!, await rows.Records.FindAsync(rows.KeyOf(X), token));
         var payload = await old.FindAsync(row.Key, token);
-        await rows.PutAsync([row with { Hash = MovedRow.HashOf(payload), Payload = payload, Expected = record!.Value.Version }], token);
+        await rows.PutAsync([row with { Hash = MigratedRow.HashOf(payload), Payload = payload, Expected = record!.Value.Version }], token);
         await silos.Services(0).Storage().WriteNoteAsync(X, "here");
         await moves.CompareAsync(In);
         await Wait.UntilAsync("the hand-over has ended", async () => await rows.FindAsync(X, token) is { Expected: null });

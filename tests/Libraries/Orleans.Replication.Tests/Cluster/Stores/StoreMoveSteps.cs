@@ -39,7 +39,7 @@ public abstract class StoreMoveSteps
 
     private protected static Action<ISiloBuilder> MoveIn(
         FakeStates old, StateId[] rows, string name = Notes.Provider, Action<StateMoveInOptions>? configure = null) =>
-        silo => StatesMoveIn.Add(silo.Services, name, configure, (services, _) =>
+        silo => StateMigrationIn.Add(silo.Services, name, configure, (services, _) =>
         {
             old.Serializer = new JsonGrainStorageSerializer(services.GetRequiredService<OrleansJsonSerializer>());
             foreach (var row in rows)

@@ -95,7 +95,7 @@ public sealed class UnplacedRowTests : StoreMoveSteps
         Assert.Equal(0, (await AcceptAsync(silos, In)).Conflicts);
         Assert.Equal(("here", null, "old z"), (await CallAsync(silos, X), await CallAsync(silos, Y), await CallAsync(silos, Z)));
         Assert.Equal("old!", await silos.Grains(0).GetGrain<IDeed>("x").Append("!"));
-        var rows = StateMoves.Of(silos.Services(0), Notes.Provider).Rows;
+        var rows = StateMigrations.Of(silos.Services(0), Notes.Provider).Rows;
         var kept = await rows.Records.Route.All()[0].ScanAsync(new("grain-storage", [rows.AllRows]), TestContext.Current.CancellationToken)
             .SelectMany(page => page.Records).Select(record => System.Text.Encoding.UTF8.GetString(record.Value.Span)).ToListAsync();
         Assert.All(["old x", "old y"], text => Assert.Contains(kept, record => record.Contains(text, StringComparison.Ordinal)));
@@ -146,7 +146,7 @@ public sealed class UnplacedRowTests : StoreMoveSteps
         await RestartAsync(silos, move);
 
         await WaitAsync(silos, In, StoreMovePhase.Complete);
-        Assert.NotEqual(silos.Address(0), MoveSilos.Read(silos.Services(0), In).Runner);
+        Assert.NotEqual(silos.Address(0), MigrationSilos.Read(silos.Services(0), In).Runner);
     }
 
     [Theory]
@@ -255,11 +255,11 @@ public sealed class UnplacedRowTests : StoreMoveSteps
     private static async Task ForgetCheckAsync(TestSilos silos)
     {
         var (routes, token) = (silos.Services(0).GetRequiredService<DataRoutes>(), TestContext.Current.CancellationToken);
-        await StoreMoveTable.ChangeAsync(routes, In, progress => progress.Listed.Clear(), token);
-        await StoreMoveTable.ChangeAsync(routes, In, progress => progress.Accepted.Clear(), token);
+        await MigrationTable.ChangeAsync(routes, In, progress => progress.Listed.Clear(), token);
+        await MigrationTable.ChangeAsync(routes, In, progress => progress.Accepted.Clear(), token);
         var catalog = await routes.ReadCatalogAsync(token);
         var change = new CatalogChange { Put = { new CatalogEntry(catalog.Find(In)!) { IsChecked = false } } };
         await routes.ClientOf(ReplicationGroups.Default).ProposeAsync(CatalogTable.Change(catalog, change), token);
-        await Wait.UntilAsync("the silo has the catalog", () => Task.FromResult(new MoveMark(routes, In).IsUnchecked));
+        await Wait.UntilAsync("the silo has the catalog", () => Task.FromResult(new MigrationMark(routes, In).IsUnchecked));
     }
 }

@@ -8,7 +8,7 @@ namespace Orleans.Replication.Providers.Storage.Migrations.Upgrade;
 /// no state, and can be repeated: a recovered row waits for its grain like any other.
 /// </summary>
 /// <param name="holds">True to only list the rows under a wrong key (<see cref="ForgottenClears"/>).</param>
-internal sealed class RowRecovery(MovedRows rows, RowPlacement placement, bool holds)
+internal sealed class RowRecovery(MigratedRows rows, RowPlacement placement, bool holds)
 {
     private static readonly RowKind Uncertain = new(
         "An earlier release may have stored the row for another grain",
@@ -24,7 +24,7 @@ internal sealed class RowRecovery(MovedRows rows, RowPlacement placement, bool h
             var suspects = page.FindAll(row => row is { Hash: not 0, Expected: null } && (IsMistaken(row) || IsWithheld(row)));
             var owners = await rows.FindStatesAsync(suspects.Select(row => row.Owner).OfType<StateId>(), cancellationToken).ConfigureAwait(false);
             var twins = await _review.FindTwinsAsync(suspects.Where(IsMistaken), cancellationToken).ConfigureAwait(false);
-            List<MovedRow> recovered = [];
+            List<MigratedRow> recovered = [];
             foreach (var row in suspects.Where(row => !twins.ContainsKey(new(row.Key))))
             {
                 if (row.PayloadWith(row.Owner is { } owner ? owners[owner] : null) is not { } payload)
@@ -42,14 +42,14 @@ internal sealed class RowRecovery(MovedRows rows, RowPlacement placement, bool h
             await rows.PutAsync([.. recovered.DistinctBy(row => new IdSpan(row.Key))], cancellationToken).ConfigureAwait(false);
         }
 
-        bool IsMistaken(MovedRow row) => hasWrongKeys && !row.IsShared && placement.IsMistaken(row.Key);
+        bool IsMistaken(MigratedRow row) => hasWrongKeys && !row.IsShared && placement.IsMistaken(row.Key);
     }
 
     /// <summary>True if <c>MapState</c> has given a row to one class, although it fits another one.</summary>
-    private bool IsWithheld(MovedRow row) => row is { Owner: { } owner, Payload: null } && placement.HasRival(row.Key, owner);
+    private bool IsWithheld(MigratedRow row) => row is { Owner: { } owner, Payload: null } && placement.HasRival(row.Key, owner);
 
     /// <summary>Makes a withheld row available again, if another grain can read it.</summary>
-    private async Task<MovedRow[]> ReleaseAsync(MovedRow row, byte[] payload, CancellationToken cancellationToken)
+    private async Task<MigratedRow[]> ReleaseAsync(MigratedRow row, byte[] payload, CancellationToken cancellationToken)
     {
         var readers = (await placement.JudgeAsync(row.Key, payload, cancellationToken).ConfigureAwait(false)).Readers;
         return readers.All(reader => reader.State == row.Owner) ? []
@@ -70,7 +70,7 @@ internal sealed class RowRecovery(MovedRows rows, RowPlacement placement, bool h
         return false;
     }
 
-    private async Task<byte[]?> FindRightKeyAsync(MovedRow row, byte[] payload, RowCensus census, CancellationToken cancellationToken)
+    private async Task<byte[]?> FindRightKeyAsync(MigratedRow row, byte[] payload, RowCensus census, CancellationToken cancellationToken)
     {
         List<byte[]> keys = [];
         foreach (var key in placement.TwinsOf(row.Key).DistinctBy(key => new IdSpan(key)))

@@ -11,7 +11,7 @@ namespace Orleans.Replication.Cluster.Migrations;
 /// and a provider that has never moved pays nothing.
 /// </summary>
 /// <param name="name">The name of the move.</param>
-internal sealed class MoveMark(DataRoutes routes, string name)
+internal sealed class MigrationMark(DataRoutes routes, string name)
 {
     private const string Copying = "copying";
     private const string Copied = "copied";
@@ -51,10 +51,10 @@ internal sealed class MoveMark(DataRoutes routes, string name)
     private CatalogEntry? Entry => routes.View.Catalog.Find(name);
 
     /// <param name="provider">The provider's name in the catalog.</param>
-    public static MoveMark In(DataRoutes routes, string provider) => new(routes, DataNames.Of(DataNames.MoveIn, provider));
+    public static MigrationMark In(DataRoutes routes, string provider) => new(routes, DataNames.Of(DataNames.MoveIn, provider));
 
     /// <inheritdoc cref="In"/>
-    public static MoveMark Out(DataRoutes routes, string provider) => new(routes, DataNames.Of(DataNames.MoveOut, provider));
+    public static MigrationMark Out(DataRoutes routes, string provider) => new(routes, DataNames.Of(DataNames.MoveOut, provider));
 
     /// <summary>Identifies an old store, without showing its address.</summary>
     public static string StoreOf(string? serviceId, string address) => Hash($"{serviceId}\n{address}");

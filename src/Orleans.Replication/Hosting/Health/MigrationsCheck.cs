@@ -4,7 +4,7 @@ using Orleans.Replication.Cluster.Migrations;
 namespace Orleans.Replication.Hosting.Health;
 
 /// <summary>Is degraded until each move from or to another store is complete. Fails if this silo lacks the setting of a move in too early.</summary>
-internal sealed class StoreMovesCheck(StoreMoves? moves = null) : IHealthCheck
+internal sealed class MigrationsCheck(StoreMigrations? moves = null) : IHealthCheck
 {
     public async Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default)
     {

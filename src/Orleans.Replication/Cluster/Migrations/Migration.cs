@@ -8,10 +8,10 @@ using Orleans.Replication.Model;
 namespace Orleans.Replication.Cluster.Migrations;
 
 /// <summary>
-/// A move of one provider's data from or to another store, on a silo that has its setting. <see cref="MoveRunner"/> runs its
+/// A move of one provider's data from or to another store, on a silo that has its setting. <see cref="MigrationRunner"/> runs its
 /// passes on one silo. That only saves work: two passes at once, or a pass that was paused for long, must do no harm.
 /// </summary>
-internal abstract class StoreMove(IServiceProvider services, MoveMark mark, StoreMoveOptions options)
+internal abstract class Migration(IServiceProvider services, MigrationMark mark, StoreMoveOptions options)
 {
     private const int MaxAttempts = 20;
 
@@ -24,7 +24,7 @@ internal abstract class StoreMove(IServiceProvider services, MoveMark mark, Stor
     private Task _beginning = Task.CompletedTask;
     private volatile bool _isChecked;
 
-    public MoveMark Mark => mark;
+    public MigrationMark Mark => mark;
 
     public StoreMoveOptions Options => options;
 
@@ -32,7 +32,7 @@ internal abstract class StoreMove(IServiceProvider services, MoveMark mark, Stor
 
     public TimeProvider Time { get; } = SiloTime.Of(services);
 
-    public MoveSilos Silos => MoveSilos.Read(services, mark.Name);
+    public MigrationSilos Silos => MigrationSilos.Read(services, mark.Name);
 
     /// <summary>Why the last attempt of this silo to begin has failed; null if none has.</summary>
     public string? Refusal { get; private set; }
@@ -40,7 +40,7 @@ internal abstract class StoreMove(IServiceProvider services, MoveMark mark, Stor
     /// <summary>Why no pass may run now; null if one may.</summary>
     public virtual string? Obstacle => null;
 
-    /// <summary>The old store in the setting of this silo (<see cref="MoveMark.StoreOf"/>); empty for a move out.</summary>
+    /// <summary>The old store in the setting of this silo (<see cref="MigrationMark.StoreOf"/>); empty for a move out.</summary>
     public virtual string Store => "";
 
     /// <summary>True if the cluster has all rows of this silo's old store. Until then, this silo reads through.</summary>
@@ -78,9 +78,9 @@ internal abstract class StoreMove(IServiceProvider services, MoveMark mark, Stor
             return;
 
         // The store may be the target, whose changes must not come back.
-        if (mark.IsCopied && MoveMark.Out(Routes, DataNames.Split(mark.Name).Name) is { Exists: true, Name: var other })
+        if (mark.IsCopied && MigrationMark.Out(Routes, DataNames.Split(mark.Name).Name) is { Exists: true, Name: var other })
             throw new ReplicationConfigurationException(Refusal = $"'{mark.Name}' cannot begin with another store while '{other}' exists.");
-        if (this is IMoveIn move)
+        if (this is IMigrationIn move)
             await move.Clears.KeepDoubtAsync(cancellationToken).ConfigureAwait(false);
         await ResetAsync().ConfigureAwait(false);
         await mark.ReopenAsync(Store, KeyFormat, cancellationToken).ConfigureAwait(false);
@@ -91,7 +91,7 @@ internal abstract class StoreMove(IServiceProvider services, MoveMark mark, Stor
         Bypasses.ReportAsync(services, mark, cancellationToken);
 
     /// <summary>Copies or compares all rows.</summary>
-    public abstract Task RunAsync(MovePass pass, CancellationToken cancellationToken);
+    public abstract Task RunAsync(MigrationPass pass, CancellationToken cancellationToken);
 
     /// <summary>Throws if the other store does not fit. Runs before the move begins with it.</summary>
     protected virtual Task CheckStoreAsync() => Task.CompletedTask;
@@ -125,7 +125,7 @@ internal abstract class StoreMove(IServiceProvider services, MoveMark mark, Stor
         }
         catch (Exception error)
         {
-            Refusal = MovePass.Printable(error.Message);
+            Refusal = MigrationPass.Printable(error.Message);
             throw;
         }
     }
@@ -154,7 +154,7 @@ internal abstract class StoreMove(IServiceProvider services, MoveMark mark, Stor
 
     private async Task ResetAsync()
     {
-        await StoreMoveTable.ChangeAsync(Routes, mark.Name, Reset, CancellationToken.None).ConfigureAwait(false);
+        await MigrationTable.ChangeAsync(Routes, mark.Name, Reset, CancellationToken.None).ConfigureAwait(false);
 
         static void Reset(StoreProgress progress)
         {

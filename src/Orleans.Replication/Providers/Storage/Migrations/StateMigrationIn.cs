@@ -11,7 +11,7 @@ using Orleans.Runtime;
 namespace Orleans.Replication.Providers.Storage.Migrations;
 
 /// <summary>Copies the states of an old store into a storage provider, and compares them.</summary>
-internal sealed class StatesMoveIn : StoreMove, IMoveIn
+internal sealed class StateMigrationIn : Migration, IMigrationIn
 {
     private const int BatchRows = 500;
     private const int BatchBytes = 4 << 20;
@@ -30,20 +30,20 @@ internal sealed class StatesMoveIn : StoreMove, IMoveIn
 
     private static readonly RowKind Refused = new("Rows that cannot be copied", "Each example has its remedy. These rows go with the old store.");
 
-    private readonly StateMoves _moves;
+    private readonly StateMigrations _moves;
     private readonly IOldStates _old;
     private readonly StateMoveInOptions _options;
-    private readonly MovedRows _rows;
+    private readonly MigratedRows _rows;
     private readonly Lock _lock = new();
     private Task? _checking;
     private bool _hasMapped;
     private volatile bool _mayHold = true;
 
-    private StatesMoveIn(IServiceProvider services, string name, StateMoves moves, IOldStates old, StateMoveInOptions options)
+    private StateMigrationIn(IServiceProvider services, string name, StateMigrations moves, IOldStates old, StateMoveInOptions options)
         : base(services, moves.InMark, options)
     {
         (_moves, _old, _options, _rows) = (moves, old, options, moves.Rows);
-        Store = MoveMark.StoreOf(old.ServiceId, options.StoreName ?? old.Address);
+        Store = MigrationMark.StoreOf(old.ServiceId, options.StoreName ?? old.Address);
         var types = services.GetRequiredService<GrainTypeResolver>();
         Mappings = [.. options.Mappings.Select(mapping => StateMapping.Of(types.GetGrainType(mapping.Class), mapping.Class, mapping.StateName))];
         var own = moves.Values.SerializerType;
@@ -73,8 +73,8 @@ internal sealed class StatesMoveIn : StoreMove, IMoveIn
     public IReadOnlyList<StateMapping> Mappings { get; }
 
     /// <summary>The moves of other providers from the same store. They find the same rows.</summary>
-    private IReadOnlyList<StatesMoveIn> Neighbors => field ??=
-        [.. Services.GetServices<StoreMove>().OfType<StatesMoveIn>().Where(other => other != this && other.Store == Store)];
+    private IReadOnlyList<StateMigrationIn> Neighbors => field ??=
+        [.. Services.GetServices<Migration>().OfType<StateMigrationIn>().Where(other => other != this && other.Store == Store)];
 
     /// <summary>Adds the setting to a silo.</summary>
     /// <param name="name">The name of the storage provider.</param>
@@ -84,8 +84,8 @@ internal sealed class StatesMoveIn : StoreMove, IMoveIn
         Func<IServiceProvider, StateMoveInOptions, IOldStates> create)
     {
         var options = StoreMoveOptions.Create(configure);
-        StoreMoves.Add(services, StateMoves.NameOf(DataNames.MoveIn, name), provider =>
-            new StatesMoveIn(provider, name, StateMoves.Of(provider, name), provider.GetRequiredKeyedService<IOldStates>(name), options));
+        StoreMigrations.Add(services, StateMigrations.NameOf(DataNames.MoveIn, name), provider =>
+            new StateMigrationIn(provider, name, StateMigrations.Of(provider, name), provider.GetRequiredKeyedService<IOldStates>(name), options));
         services.AddKeyedSingleton(name, (provider, _) => create(provider, options));
         StartCheck.AddTo(services, parts => SystemStates.Require(parts, $"The move of states into '{name}'"));
     }
@@ -119,7 +119,7 @@ internal sealed class StatesMoveIn : StoreMove, IMoveIn
     public async Task FetchAsync(GrainId grain, string? name, CancellationToken cancellationToken)
     {
         var names = name is null ? _moves.Declarations.Of(grain.Type).Select(state => state.StateName) : [name];
-        foreach (var state in names.Select(one => new StateId(grain, one)).Where(state => grain.Type != MovedRow.Type && !IsElsewhere(state)))
+        foreach (var state in names.Select(one => new StateId(grain, one)).Where(state => grain.Type != MigratedRow.Type && !IsElsewhere(state)))
             await _moves.FetchAsync(state, cancellationToken).ConfigureAwait(false);
     }
 
@@ -166,11 +166,11 @@ internal sealed class StatesMoveIn : StoreMove, IMoveIn
                 $"'{Mark.Name}' holds the {OldRow.Describe(key)} back, and will list it. {RowKind.Held.Text}. {RowKind.Held.Remedy}");
         }
 
-        await _rows.AddAsync([row], Resolve, new MovePass(), cancellationToken).ConfigureAwait(false);
+        await _rows.AddAsync([row], Resolve, new MigrationPass(), cancellationToken).ConfigureAwait(false);
         return true;
     }
 
-    public override async Task RunAsync(MovePass pass, CancellationToken cancellationToken)
+    public override async Task RunAsync(MigrationPass pass, CancellationToken cancellationToken)
     {
         await Services.GetRequiredService<BackgroundReviews>().RequireRecoveredAsync(_moves, cancellationToken).ConfigureAwait(false);
 
@@ -279,8 +279,8 @@ internal sealed class StatesMoveIn : StoreMove, IMoveIn
     {
         if (!_options.AllowEmptyStore)
             census.ListIfEmpty();
-        var mark = MoveMark.In(Routes, DataNames.Reminders);
-        if (!mark.Exists && !Services.GetServices<StoreMove>().Any(move => move.Mark.Name == mark.Name)
+        var mark = MigrationMark.In(Routes, DataNames.Reminders);
+        if (!mark.Exists && !Services.GetServices<Migration>().Any(move => move.Mark.Name == mark.Name)
             && await _old.CountRemindersAsync(cancellationToken).ConfigureAwait(false) is > 0 and var count)
             census.List(Reminders, example: null, count);
 
@@ -300,7 +300,7 @@ internal sealed class StatesMoveIn : StoreMove, IMoveIn
         other.KeyFormat == KeyFormat && other.Resolve(key) is { } state && IsElsewhere(state) && !_moves.Placement.HasRival(key, state));
 
     /// <param name="held">Lists the rows that may bring a cleared state back; null to copy them.</param>
-    private async Task CopyAsync(List<OldRow> batch, string next, RowCensus? held, MovePass pass, CancellationToken cancellationToken)
+    private async Task CopyAsync(List<OldRow> batch, string next, RowCensus? held, MigrationPass pass, CancellationToken cancellationToken)
     {
         List<OldRow> rows = [.. batch.DistinctBy(row => new IdSpan(row.Key))];
         foreach (var row in held is null ? [] : await _rows.FindNewAsync(rows, Resolve, cancellationToken).ConfigureAwait(false))
@@ -316,13 +316,13 @@ internal sealed class StatesMoveIn : StoreMove, IMoveIn
 
     /// <summary>Goes through the rows in the cluster: hands over those with a known state, and finds those that have vanished.</summary>
     /// <param name="seen">The hashes of keys that the old store has; null to not ask that store.</param>
-    private async Task ReviewAsync(RowCensus census, HashSet<ulong>? seen, MovePass pass, CancellationToken cancellationToken)
+    private async Task ReviewAsync(RowCensus census, HashSet<ulong>? seen, MigrationPass pass, CancellationToken cancellationToken)
     {
         var (rows, waiting) = (0L, 0L);
         await _moves.ReviewAsync(census, VisitAsync, cancellationToken).ConfigureAwait(false);
         (pass.Waiting, pass.Rows) = (waiting, _moves.OutMark.Exists && seen is null ? rows : pass.Rows);
 
-        async Task VisitAsync(List<MovedRow> stored, RowVerdict[] verdicts)
+        async Task VisitAsync(List<MigratedRow> stored, RowVerdict[] verdicts)
         {
             var next = stored.Zip(verdicts, Assign).ToList();
             var changed = next.Where((row, i) => !ReferenceEquals(row, stored[i])).ToList();
@@ -345,14 +345,14 @@ internal sealed class StatesMoveIn : StoreMove, IMoveIn
     }
 
     /// <summary>Applies the mappings to a row that has waited, or that its grain has taken by reading it.</summary>
-    private MovedRow Assign(MovedRow row, RowVerdict verdict) =>
+    private MigratedRow Assign(MigratedRow row, RowVerdict verdict) =>
         row is not { Payload: not null, Expected: null } || verdict.Fault is not null || Resolve(row.Key) is not { } owner ? row
         : row.Owner is null ? row with { Owner = owner, Expected = 0 }
         : row.Owner == owner ? row with { IsShared = false, Payload = null }
         : row;
 
     /// <summary>A deletion is never copied: the old store may have lost its data, or may have been emptied on purpose.</summary>
-    private Task FindVanishedAsync(IEnumerable<MovedRow> unseen, MovePass pass, CancellationToken cancellationToken) => Parallel.ForEachAsync(
+    private Task FindVanishedAsync(IEnumerable<MigratedRow> unseen, MigrationPass pass, CancellationToken cancellationToken) => Parallel.ForEachAsync(
         unseen.Where(row => row.Hash != 0),
         new ParallelOptions { MaxDegreeOfParallelism = 16, CancellationToken = cancellationToken },
         async (row, stop) =>

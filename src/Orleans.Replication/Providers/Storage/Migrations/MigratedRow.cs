@@ -12,7 +12,7 @@ namespace Orleans.Replication.Providers.Storage.Migrations;
 /// <remarks>The state is <c>hash | flags | expected version | owner's grain, state name | payload</c>.</remarks>
 /// <param name="Key">The key in the old store.</param>
 /// <param name="Hash">The hash of the row's payload when it was copied; 0 if it was cleared.</param>
-internal sealed record MovedRow(byte[] Key, ulong Hash)
+internal sealed record MigratedRow(byte[] Key, ulong Hash)
 {
     public static readonly GrainType Type = GrainType.Create("sys.moved-row");
 
@@ -51,7 +51,7 @@ internal sealed record MovedRow(byte[] Key, ulong Hash)
         record is { } found && GrainRecord.Decode(found.Value) is { Kind: GrainRecordKind.State, State: var state } ? HashOf(state.Span) : 0;
 
     /// <returns>Null if the record does not exist. A record that an operator has cleared stands for a cleared row.</returns>
-    public static MovedRow? Decode(byte[] key, StateRecord? record)
+    public static MigratedRow? Decode(byte[] key, StateRecord? record)
     {
         if (record is not { } found || GrainRecord.Decode(found.Value) is not { Kind: GrainRecordKind.State, State: var state })
             return record is null ? null : new(key, 0) { Version = record.Value.Version };

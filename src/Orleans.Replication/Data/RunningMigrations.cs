@@ -8,18 +8,18 @@ namespace Orleans.Replication.Data;
 
 /// <summary>Makes a data command take part in the moves from and to other stores, or refuses it. Lives for one request.</summary>
 /// <param name="services">The silo's services; null for a backup.</param>
-internal sealed class RunningMoves(DataMap map, IServiceProvider? services)
+internal sealed class RunningMigrations(DataMap map, IServiceProvider? services)
 {
     private const int MaxParallel = 16;
 
-    private readonly List<StoreMove> _own = [.. services?.GetServices<StoreMove>() ?? []];
+    private readonly List<Migration> _own = [.. services?.GetServices<Migration>() ?? []];
 
     /// <summary>Brings the entries of a grain here. Refuses to read all grains while some may be in the old store.</summary>
     public async Task PrepareReadAsync(StateFilter filter, GrainId? grain, CancellationToken cancellationToken)
     {
         foreach (var provider in map.Select(filter.Provider).Select(selected => selected.Name))
         {
-            if (grain is { } one && Find(DataNames.MoveIn, provider) is IMoveIn move)
+            if (grain is { } one && Find(DataNames.MoveIn, provider) is IMigrationIn move)
                 await move.FetchAsync(one, filter.Name, cancellationToken).ConfigureAwait(false);
             else
                 RequireCopied(provider);
@@ -52,7 +52,7 @@ internal sealed class RunningMoves(DataMap map, IServiceProvider? services)
                     + $"Ask a silo that has it. If the move is over: orleans-replication catalog forget {DataNames.ForShell(name)}");
             }
 
-            if (Find(DataNames.MoveIn, same.Key) is IMoveIn move)
+            if (Find(DataNames.MoveIn, same.Key) is IMigrationIn move)
                 await ForEachAsync(same, move.FetchAsync, cancellationToken).ConfigureAwait(false);
             else
                 RequireCopied(same.Key);
@@ -62,7 +62,7 @@ internal sealed class RunningMoves(DataMap map, IServiceProvider? services)
     /// <summary>Copies changed entries to the targets. Continues if the tool is gone.</summary>
     /// <exception cref="ReplicationOutcomeUnknownException">A target lacks a change. Its move is no longer complete.</exception>
     public Task FollowAsync(IEnumerable<EntryId> entries) => Task.WhenAll(entries.GroupBy(entry => entry.Provider).Select(same =>
-        Find(DataNames.MoveOut, same.Key) is IMoveOut move ? ForEachAsync(same, move.FollowAsync, CancellationToken.None) : Task.CompletedTask));
+        Find(DataNames.MoveOut, same.Key) is IMigrationOut move ? ForEachAsync(same, move.FollowAsync, CancellationToken.None) : Task.CompletedTask));
 
     private static Task ForEachAsync(
         IEnumerable<EntryId> entries, Func<GrainId, string, CancellationToken, Task> use, CancellationToken cancellationToken) =>
@@ -71,7 +71,7 @@ internal sealed class RunningMoves(DataMap map, IServiceProvider? services)
             new ParallelOptions { MaxDegreeOfParallelism = MaxParallel, CancellationToken = cancellationToken },
             (entry, _) => new(use(entry.Grain, entry.Name, cancellationToken)));
 
-    private StoreMove? Find(string direction, string provider) => _own.Find(move => move.Mark.Name == DataNames.Of(direction, provider));
+    private Migration? Find(string direction, string provider) => _own.Find(move => move.Mark.Name == DataNames.Of(direction, provider));
 
     /// <summary>False if the grain class declares states, and all are in other Raft providers. Reminders are never declared.</summary>
     private bool MayHave(string provider, GrainType? type)
@@ -84,7 +84,7 @@ internal sealed class RunningMoves(DataMap map, IServiceProvider? services)
     }
 
     /// <summary>True while the old store of a provider may have entries that the cluster lacks.</summary>
-    public bool IsCopying(string provider) => MoveMark.IsCopying(map.Catalog.Find(DataNames.Of(DataNames.MoveIn, provider)))
+    public bool IsCopying(string provider) => MigrationMark.IsCopying(map.Catalog.Find(DataNames.Of(DataNames.MoveIn, provider)))
         || Find(DataNames.MoveIn, provider) is { IsCopied: false };
 
     private void RequireCopied(string provider)

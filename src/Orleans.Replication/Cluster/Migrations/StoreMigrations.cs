@@ -13,7 +13,7 @@ using Orleans.Runtime;
 namespace Orleans.Replication.Cluster.Migrations;
 
 /// <summary>The moves from and to other stores: runs those of this silo, and reports on all. SAFETY 22.</summary>
-internal sealed class StoreMoves(IServiceProvider services, DataRoutes routes) : IStoreMoves, ILifecycleParticipant<ISiloLifecycle>, IDisposable
+internal sealed class StoreMigrations(IServiceProvider services, DataRoutes routes) : IStoreMoves, ILifecycleParticipant<ISiloLifecycle>, IDisposable
 {
     private const string OtherStore = "This silo's setting has another store or address than the move had so far, so it reads through. "
         + "The move begins again when all silos have that setting. If their addresses of one store differ, give them one StoreName.";
@@ -21,39 +21,39 @@ internal sealed class StoreMoves(IServiceProvider services, DataRoutes routes) :
     private Meter? _meter;
 
     /// <summary>The marks of unfinished moves in whose setting this silo lacks. It fails the calls for data that is not copied.</summary>
-    public IEnumerable<MoveMark> Abandoned => Marks.Where(mark => mark is { IsMoveIn: true, IsCopied: false } && Find(mark.Name) is null);
+    public IEnumerable<MigrationMark> Abandoned => Marks.Where(mark => mark is { IsMoveIn: true, IsCopied: false } && Find(mark.Name) is null);
 
-    private IReadOnlyList<StoreMove> Own => field ??= [.. services.GetServices<StoreMove>()];
+    private IReadOnlyList<Migration> Own => field ??= [.. services.GetServices<Migration>()];
 
-    private IEnumerable<MoveMark> Marks => routes.View.Catalog.Entries.Select(entry => entry.Name).Where(DataNames.IsMove)
-        .Union(Own.Select(move => move.Mark.Name)).Order(StringComparer.Ordinal).Select(name => new MoveMark(routes, name));
+    private IEnumerable<MigrationMark> Marks => routes.View.Catalog.Entries.Select(entry => entry.Name).Where(DataNames.IsMove)
+        .Union(Own.Select(move => move.Mark.Name)).Order(StringComparer.Ordinal).Select(name => new MigrationMark(routes, name));
 
     public static void AddTo(IServiceCollection services)
     {
-        services.TryAddSingleton<StoreMoves>();
-        services.TryAddSingleton<IStoreMoves>(provider => provider.GetRequiredService<StoreMoves>());
+        services.TryAddSingleton<StoreMigrations>();
+        services.TryAddSingleton<IStoreMoves>(provider => provider.GetRequiredService<StoreMigrations>());
     }
 
     /// <summary>Adds the setting of a move. The provider finds it as a keyed service, with the name of the move as key.</summary>
     /// <exception cref="OrleansConfigurationException">The silo has this move already.</exception>
     public static void Add<TMove>(IServiceCollection services, string name, Func<IServiceProvider, TMove> create)
-        where TMove : StoreMove
+        where TMove : Migration
     {
         if (services.Any(service => service.ServiceType == typeof(TMove) && name.Equals(service.ServiceKey)))
             throw new OrleansConfigurationException($"'{name}' is configured twice. A provider can have one move in, and one move out.");
         AddTo(services);
-        if (!services.Any(service => service.ServiceType == typeof(StoreMove)))
-            services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(provider => provider.GetRequiredService<StoreMoves>());
+        if (!services.Any(service => service.ServiceType == typeof(Migration)))
+            services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(provider => provider.GetRequiredService<StoreMigrations>());
         services.AddKeyedSingleton(name, (provider, _) => create(provider));
-        services.AddSingleton<StoreMove>(provider => provider.GetRequiredKeyedService<TMove>(name));
-        MoveSilos.Publish(services, name);
+        services.AddSingleton<Migration>(provider => provider.GetRequiredKeyedService<TMove>(name));
+        MigrationSilos.Publish(services, name);
     }
 
     public void Participate(ISiloLifecycle lifecycle)
     {
         var logger = services.GetRequiredService<ILoggerFactory>().CreateLogger(LogCategories.StoreMoves);
         var self = services.GetRequiredService<ILocalSiloDetails>().SiloAddress;
-        var runners = Own.Select(move => new MoveRunner(move, self, logger)).ToList();
+        var runners = Own.Select(move => new MigrationRunner(move, self, logger)).ToList();
         foreach (var runner in runners)
             services.GetRequiredService<LifecycleLoops>().Subscribe(lifecycle, runner.Name, ServiceLifecycleStage.Active, runner.RunAsync);
         _meter = new("Orleans.Replication");
@@ -82,10 +82,10 @@ internal sealed class StoreMoves(IServiceProvider services, DataRoutes routes) :
 
     public async Task<IReadOnlyList<StoreMoveStatus>> GetStatusAsync(CancellationToken cancellationToken = default)
     {
-        List<(MoveMark Mark, Func<bool, StoreMoveStatus> Describe)> all = [];
+        List<(MigrationMark Mark, Func<bool, StoreMoveStatus> Describe)> all = [];
         foreach (var mark in Marks)
         {
-            var (move, silos) = (Find(mark.Name), MoveSilos.Read(services, mark.Name));
+            var (move, silos) = (Find(mark.Name), MigrationSilos.Read(services, mark.Name));
             var progress = await ReadAsync(mark, cancellationToken).ConfigureAwait(false);
             if (mark.IsUnchecked && !progress.IsReviewed)
                 services.GetService<IRowReviews>()?.Start(mark);
@@ -97,7 +97,7 @@ internal sealed class StoreMoves(IServiceProvider services, DataRoutes routes) :
                 ? mark.IsCopied ? null : mark.IsMoveIn ? mark.MissingSetting : silos.Obstacle
                 : move.HasOtherStore ? move.Refusal ?? OtherStore
                 : mark.Exists ? move.Obstacle : move.Refusal;
-            all.Add((mark, isLast => MoveReport.Describe(mark, progress, silos, obstacle, isLast)));
+            all.Add((mark, isLast => MigrationReport.Describe(mark, progress, silos, obstacle, isLast)));
         }
 
         var areAllIn = all.TrueForAll(move => !move.Mark.IsMoveIn || move.Describe(false).Phase == StoreMovePhase.Complete);
@@ -108,15 +108,15 @@ internal sealed class StoreMoves(IServiceProvider services, DataRoutes routes) :
     {
         ArgumentNullException.ThrowIfNull(name);
         var mark = Marks.FirstOrDefault(known => known.Name == name);
-        var silos = MoveSilos.Read(services, name);
+        var silos = MigrationSilos.Read(services, name);
         var isRun = mark is { Exists: true } && silos.Runner is not null;
 
         // An empty store is accepted before its move begins. Stored rows can be checked after the setting is gone.
         if (mark is null || !(isRun || (acceptConflicts
             ? HasFindings(await ReadAsync(mark, cancellationToken).ConfigureAwait(false))
             : services.GetService<IRowReviews>()?.Start(mark) == true)))
-            throw new ArgumentException($"No silo runs a move named '{MovePass.Printable(name)}'. 'stores' lists the moves. Nothing was changed.");
-        await StoreMoveTable.ChangeAsync(routes, name, Request, cancellationToken).ConfigureAwait(false);
+            throw new ArgumentException($"No silo runs a move named '{MigrationPass.Printable(name)}'. 'stores' lists the moves. Nothing was changed.");
+        await MigrationTable.ChangeAsync(routes, name, Request, cancellationToken).ConfigureAwait(false);
 
         bool HasFindings(StoreProgress progress) => progress.Listed.Count + progress.OpenBypasses(silos.All).Count > 0;
 
@@ -149,7 +149,7 @@ internal sealed class StoreMoves(IServiceProvider services, DataRoutes routes) :
     {
         var catalog = routes.View.Catalog;
         if (place != ReplicationGroups.Default
-            && MoveMark.UnfinishedIn(catalog).FirstOrDefault(name => catalog.PlaceOf(DataNames.Split(name).Name) == place) is { } move)
+            && MigrationMark.UnfinishedIn(catalog).FirstOrDefault(name => catalog.PlaceOf(DataNames.Split(name).Name) == place) is { } move)
         {
             throw new RpcException(
                 FailureKind.Rejected,
@@ -178,8 +178,8 @@ internal sealed class StoreMoves(IServiceProvider services, DataRoutes routes) :
         return new() { Moves = { reports } };
     }
 
-    private async Task<StoreProgress> ReadAsync(MoveMark mark, CancellationToken cancellationToken) =>
-        routes.View.Catalog.Version > 0 ? await StoreMoveTable.ReadAsync(routes, mark.Name, cancellationToken).ConfigureAwait(false) : new();
+    private async Task<StoreProgress> ReadAsync(MigrationMark mark, CancellationToken cancellationToken) =>
+        routes.View.Catalog.Version > 0 ? await MigrationTable.ReadAsync(routes, mark.Name, cancellationToken).ConfigureAwait(false) : new();
 
-    private StoreMove? Find(string name) => Own.FirstOrDefault(move => move.Mark.Name == name);
+    private Migration? Find(string name) => Own.FirstOrDefault(move => move.Mark.Name == name);
 }

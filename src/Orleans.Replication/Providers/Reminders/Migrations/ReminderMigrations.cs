@@ -9,19 +9,19 @@ using Orleans.Runtime;
 namespace Orleans.Replication.Providers.Reminders.Migrations;
 
 /// <summary>What moves from and to other stores add to the calls of the reminder table.</summary>
-internal sealed class ReminderMoves : IRemovalNotes
+internal sealed class ReminderMigrations : IRemovalNotes
 {
-    private readonly MoveMark _inMark;
+    private readonly MigrationMark _inMark;
     private readonly ForgottenClears _clears;
-    private readonly RemindersMoveIn? _in;
-    private readonly RemindersMoveOut? _out;
+    private readonly ReminderMigrationIn? _in;
+    private readonly ReminderMigrationOut? _out;
 
-    public ReminderMoves(IServiceProvider services)
+    public ReminderMigrations(IServiceProvider services)
     {
-        _inMark = MoveMark.In(services.GetRequiredService<DataRoutes>(), DataNames.Reminders);
+        _inMark = MigrationMark.In(services.GetRequiredService<DataRoutes>(), DataNames.Reminders);
         _clears = new(services.GetRequiredService<DataRoutes>(), _inMark, deletes: true);
-        _in = services.GetKeyedService<RemindersMoveIn>(_inMark.Name);
-        _out = services.GetKeyedService<RemindersMoveOut>(DataNames.Of(DataNames.MoveOut, DataNames.Reminders));
+        _in = services.GetKeyedService<ReminderMigrationIn>(_inMark.Name);
+        _out = services.GetKeyedService<ReminderMigrationOut>(DataNames.Of(DataNames.MoveOut, DataNames.Reminders));
     }
 
     public static DataRoute RouteOf(IServiceProvider services) =>

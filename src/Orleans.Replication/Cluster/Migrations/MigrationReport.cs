@@ -4,11 +4,11 @@ using Orleans.Replication.Groups.Catalog;
 namespace Orleans.Replication.Cluster.Migrations;
 
 /// <summary>Turns the progress of a move into its status. Has no I/O.</summary>
-internal static class MoveReport
+internal static class MigrationReport
 {
     /// <param name="obstacle">Why the move cannot begin or continue, as far as this silo knows.</param>
     /// <param name="isLast">True if all other moves in are known to be complete. They may use the same store.</param>
-    public static StoreMoveStatus Describe(MoveMark mark, StoreProgress progress, MoveSilos silos, string? obstacle, bool isLast = false)
+    public static StoreMoveStatus Describe(MigrationMark mark, StoreProgress progress, MigrationSilos silos, string? obstacle, bool isLast = false)
     {
         var (phase, summary) = Judge(mark, progress, silos, obstacle, isLast);
         var unplaced = progress.Listed.Select(rows => new ListedRows(rows) { IsAccepted = progress.HasAccepted(rows) })
@@ -29,7 +29,7 @@ internal static class MoveReport
     }
 
     private static (StoreMovePhase Phase, string Summary) Judge(
-        MoveMark mark, StoreProgress progress, MoveSilos silos, string? obstacle, bool isLast)
+        MigrationMark mark, StoreProgress progress, MigrationSilos silos, string? obstacle, bool isLast)
     {
         var name = DataNames.ForShell(mark.Name);
         var question = mark.IsUnchecked ? null : Question(mark, progress);
@@ -93,7 +93,7 @@ internal static class MoveReport
     }
 
     /// <returns>Null if nothing waits for the operator's acceptance.</returns>
-    private static string? Question(MoveMark mark, StoreProgress progress) => progress.Undecided().ToList() is [var first, ..] all
+    private static string? Question(MigrationMark mark, StoreProgress progress) => progress.Undecided().ToList() is [var first, ..] all
         ? (all.Sum(rows => rows.Rows) is > 0 and var count ? $"No grain will read {count} rows. " : "")
             + $"{first.Kind}. {first.Remedy} {(all.Count > 1 ? $"'stores' lists {all.Count - 1} more kinds. " : "")}"
             + (all.TrueForAll(Acceptance.IsHeld) ? "Keep the old store until then"
@@ -102,11 +102,11 @@ internal static class MoveReport
             + $": orleans-replication stores accept {DataNames.ForShell(mark.Name)} --at ADDRESS"
         : null;
 
-    private static string Warning(MoveMark mark, StoreProgress progress) => !mark.IsUnchecked ? ""
+    private static string Warning(MigrationMark mark, StoreProgress progress) => !mark.IsUnchecked ? ""
         : " Warning: an earlier release has completed this move, without checking that grains read the rows. "
             + (Question(mark, progress) ?? (progress.IsReviewed ? "A later check has left nothing to decide." : "No check has finished since."));
 
-    private static string Completion(MoveMark mark, StoreProgress progress, bool isLast) => mark.IsMoveIn
+    private static string Completion(MigrationMark mark, StoreProgress progress, bool isLast) => mark.IsMoveIn
         ? $"All {progress.Rows} rows are here"
             + (mark.IsUnchecked && (!progress.IsReviewed || progress.Undecided().Any()) ? "."
                 : isLast ? ", and the old store can go. First take a backup, because earlier ones need the old store, and "

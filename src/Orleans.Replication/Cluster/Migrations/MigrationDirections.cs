@@ -2,10 +2,10 @@ using Orleans.Runtime;
 
 namespace Orleans.Replication.Cluster.Migrations;
 
-/// <summary>What a <see cref="StoreMove"/> from another store offers beside its passes.</summary>
-internal interface IMoveIn
+/// <summary>What a <see cref="Migration"/> from another store offers beside its passes.</summary>
+internal interface IMigrationIn
 {
-    MoveMark Mark { get; }
+    MigrationMark Mark { get; }
 
     ForgottenClears Clears { get; }
 
@@ -17,8 +17,8 @@ internal interface IMoveIn
     Task FetchAsync(GrainId grain, string? name, CancellationToken cancellationToken);
 }
 
-/// <summary>What a <see cref="StoreMove"/> to another store offers beside its passes.</summary>
-internal interface IMoveOut
+/// <summary>What a <see cref="Migration"/> to another store offers beside its passes.</summary>
+internal interface IMigrationOut
 {
     /// <summary>Makes the target follow a change that an operator has made.</summary>
     /// <exception cref="ReplicationOutcomeUnknownException">The target lacks the change.</exception>
@@ -46,5 +46,5 @@ internal interface IRowReviews
 {
     /// <summary>Starts the check in the background, unless it runs.</summary>
     /// <returns>False if this silo cannot check this move.</returns>
-    bool Start(MoveMark mark);
+    bool Start(MigrationMark mark);
 }

@@ -9,7 +9,7 @@ namespace Orleans.Replication.Cluster.Migrations;
 /// <param name="All">All active silos.</param>
 /// <param name="Lacking">Those without the move's setting, and those whose manifest has not arrived yet.</param>
 /// <param name="Runner">The silo that runs the passes: the first with the setting and a replica. Null if there is none.</param>
-internal sealed record MoveSilos(IReadOnlyList<string> All, IReadOnlyList<string> Lacking, SiloAddress? Runner)
+internal sealed record MigrationSilos(IReadOnlyList<string> All, IReadOnlyList<string> Lacking, SiloAddress? Runner)
 {
     private const string Prefix = "replication-store:";
     private const string WithReplica = "replica";
@@ -28,7 +28,7 @@ internal sealed record MoveSilos(IReadOnlyList<string> All, IReadOnlyList<string
         services.AddSingleton<IGrainPropertiesProvider>(provider => new Announcement(
             Prefix + name, provider.GetRequiredService<IServiceProviderIsService>().IsService(typeof(IReplicationHost)) ? WithReplica : "remote"));
 
-    public static MoveSilos Read(IServiceProvider services, string name)
+    public static MigrationSilos Read(IServiceProvider services, string name)
     {
         var (oracle, manifests) = (services.GetRequiredService<ISiloStatusOracle>(), services.GetRequiredService<IClusterManifestProvider>());
         var silos = oracle.GetApproximateSiloStatuses(onlyActive: true).Keys.Order().Select(silo => (Address: silo, Value: ValueOf(silo))).ToList();

@@ -9,7 +9,7 @@ namespace Orleans.Replication.Raft.Membership;
 /// <summary>
 /// Announces the stop of this process to all peers (<see cref="StopNotices"/>), and waits while its vote has to move (SAFETY 39).
 /// </summary>
-internal sealed class OwnStop(
+internal sealed class ShutdownAnnouncer(
     RaftGroupOptions options, string localId, IConsensusEngine engine, GroupPeers peers, StopNotices notices, TimeProvider time)
 {
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(200);

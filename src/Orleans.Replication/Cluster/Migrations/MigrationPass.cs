@@ -3,7 +3,7 @@ using System.Globalization;
 namespace Orleans.Replication.Cluster.Migrations;
 
 /// <summary>One walk through all rows of a move, and its findings. Findings may be added from several threads.</summary>
-internal sealed class MovePass
+internal sealed class MigrationPass
 {
     private const int MaxExamples = 10;
     private const int MaxExampleCharacters = 500;
@@ -22,7 +22,7 @@ internal sealed class MovePass
     public bool WasEqual { get; init; }
 
     /// <summary>Saves the progress and limits the rate. Throws if this silo must not continue.</summary>
-    public Func<MovePass, CancellationToken, Task> Checkpoint { get; init; } = (_, _) => Task.CompletedTask;
+    public Func<MigrationPass, CancellationToken, Task> Checkpoint { get; init; } = (_, _) => Task.CompletedTask;
 
     /// <summary>Where to continue; empty at the start.</summary>
     public string Cursor { get; set; } = "";

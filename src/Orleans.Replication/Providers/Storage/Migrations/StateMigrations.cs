@@ -15,16 +15,16 @@ namespace Orleans.Replication.Providers.Storage.Migrations;
 /// The moves of one storage provider, and its rows from an old store. Every provider has this as a keyed service, because
 /// a move also concerns silos without its setting.
 /// </summary>
-internal sealed class StateMoves : IRemovalNotes
+internal sealed class StateMigrations : IRemovalNotes
 {
     private readonly IServiceProvider _services;
-    private readonly Lazy<StatesMoveIn?> _in;
-    private readonly Lazy<StatesMoveOut?> _out;
+    private readonly Lazy<StateMigrationIn?> _in;
+    private readonly Lazy<StateMigrationOut?> _out;
     private Tuple<IReadOnlyList<StateMapping>, RowPlacement>? _placement;
     private Tuple<IReadOnlyList<StateMapping>, CatalogContent, KnownStates>? _known;
 
     /// <param name="name">The name of the storage provider.</param>
-    public StateMoves(IServiceProvider services, string name)
+    public StateMigrations(IServiceProvider services, string name)
     {
         var options = services.GetRequiredService<IOptionsMonitor<RaftGrainStorageOptions>>().Get(name);
         var route = services.GetRoute(DataNames.Storage, name, options.Group);
@@ -32,12 +32,12 @@ internal sealed class StateMoves : IRemovalNotes
         Routes = route.Routes;
         Values = ProviderValues.Of(services, DataNames.Storage, name);
         Provider = DataNames.Of(DataNames.Storage, name);
-        (InMark, OutMark) = (MoveMark.In(Routes, Provider), MoveMark.Out(Routes, Provider));
+        (InMark, OutMark) = (MigrationMark.In(Routes, Provider), MigrationMark.Out(Routes, Provider));
         Rows = new(name, new(services, route, GrainStorageTable.TableName), InMark, IsTransactional);
         Clears = new(Routes, InMark, options.DeleteStateOnClear);
         Unchecked = new(this);
-        _in = new(() => services.GetKeyedService<StatesMoveIn>(InMark.Name));
-        _out = new(() => services.GetKeyedService<StatesMoveOut>(OutMark.Name));
+        _in = new(() => services.GetKeyedService<StateMigrationIn>(InMark.Name));
+        _out = new(() => services.GetKeyedService<StateMigrationOut>(OutMark.Name));
     }
 
     /// <summary>The provider's name in the catalog.</summary>
@@ -47,21 +47,21 @@ internal sealed class StateMoves : IRemovalNotes
 
     public ProviderValues Values { get; }
 
-    public MovedRows Rows { get; }
+    public MigratedRows Rows { get; }
 
     public ForgottenClears Clears { get; }
 
     public UncheckedRows Unchecked { get; }
 
-    public MoveMark InMark { get; }
+    public MigrationMark InMark { get; }
 
-    public MoveMark OutMark { get; }
+    public MigrationMark OutMark { get; }
 
     /// <summary>Null if this silo lacks the setting.</summary>
-    public StatesMoveIn? In => _in.Value;
+    public StateMigrationIn? In => _in.Value;
 
     /// <inheritdoc cref="In"/>
-    public StatesMoveOut? Out => _out.Value;
+    public StateMigrationOut? Out => _out.Value;
 
     /// <summary>True if the provider has or had a move in. Valid once the catalog is confirmed.</summary>
     public bool HasMoveIn => In is not null || InMark.Exists;
@@ -74,7 +74,7 @@ internal sealed class StateMoves : IRemovalNotes
     /// <summary>True while states are copied from or to another store.</summary>
     public bool IsMoving => HasMoveOut || In is not null || Guard.IsAnyMovingIn;
 
-    /// <summary>The old store (<see cref="MoveMark.StoreOf"/>).</summary>
+    /// <summary>The old store (<see cref="MigrationMark.StoreOf"/>).</summary>
     public string Store => In?.Store ?? InMark.Store;
 
     public IStateDeclarations Declarations => field ??= _services.GetRequiredService<IStateDeclarations>();
@@ -116,7 +116,7 @@ internal sealed class StateMoves : IRemovalNotes
     public static string NameOf(string direction, string name) => DataNames.Of(direction, DataNames.Of(DataNames.Storage, name));
 
     /// <exception cref="OrleansConfigurationException">The silo has no such provider.</exception>
-    public static StateMoves Of(IServiceProvider services, string name) => services.GetKeyedService<StateMoves>(name)
+    public static StateMigrations Of(IServiceProvider services, string name) => services.GetKeyedService<StateMigrations>(name)
         ?? throw new OrleansConfigurationException($"States cannot move in or out of '{name}'. Add that provider with AddRaftGrainStorage.");
 
     public RowPlacement CreatePlacement(string format, IReadOnlyList<StateMapping> states, PayloadCheck payloads)
@@ -135,12 +135,12 @@ internal sealed class StateMoves : IRemovalNotes
 
     /// <remarks>A row that an operator deletes must not be copied again.</remarks>
     public Task<bool>? NeedsTombstoneAsync(GrainId grain, string name, CancellationToken cancellationToken) =>
-        grain.Type == MovedRow.Type ? null : NeedsTombstoneAsync(new StateId(grain, name), cancellationToken);
+        grain.Type == MigratedRow.Type ? null : NeedsTombstoneAsync(new StateId(grain, name), cancellationToken);
 
     public Task NoteRemovalAsync(GrainId grain, string name, CancellationToken cancellationToken) => Clears.NoteAsync(cancellationToken);
 
     public Task DropCopiesAsync(GrainId grain, string name, CancellationToken cancellationToken) =>
-        grain.Type == MovedRow.Type ? Task.CompletedTask : Copies.DropAsync(new(grain, name), cancellationToken);
+        grain.Type == MigratedRow.Type ? Task.CompletedTask : Copies.DropAsync(new(grain, name), cancellationToken);
 
     /// <summary>Gives a state its row, as a read of its grain would.</summary>
     public async Task FetchAsync(StateId state, CancellationToken cancellationToken)
@@ -156,7 +156,7 @@ internal sealed class StateMoves : IRemovalNotes
     /// <param name="type">The type of the state; null if it is unknown.</param>
     /// <returns>The row; null if there is none.</returns>
     /// <exception cref="ReplicationException">Whether the old store has a row is unknown.</exception>
-    public async Task<MovedRow?> AdoptAsync(StateId state, Type? type, CancellationToken cancellationToken)
+    public async Task<MigratedRow?> AdoptAsync(StateId state, Type? type, CancellationToken cancellationToken)
     {
         if (In is not null)
             await In.PrepareReadAsync(cancellationToken).ConfigureAwait(false);
@@ -184,13 +184,13 @@ internal sealed class StateMoves : IRemovalNotes
 
     /// <summary>Judges all stored rows. First recovers those that an earlier release has misplaced.</summary>
     /// <param name="visit">Receives each page with its verdicts.</param>
-    public async Task ReviewAsync(RowCensus census, Func<List<MovedRow>, RowVerdict[], Task>? visit, CancellationToken cancellationToken)
+    public async Task ReviewAsync(RowCensus census, Func<List<MigratedRow>, RowVerdict[], Task>? visit, CancellationToken cancellationToken)
     {
         await Unchecked.RecoverAsync(census, cancellationToken).ConfigureAwait(false);
         await foreach (var page in Rows.ScanAsync(cancellationToken).ConfigureAwait(false))
         {
             RowVerdict[] verdicts = [];
-            await StoreMove.RepeatAsync(
+            await Migration.RepeatAsync(
                 async () =>
                 {
                     verdicts = await Review.JudgeAsync(page, cancellationToken).ConfigureAwait(false);
@@ -204,8 +204,8 @@ internal sealed class StateMoves : IRemovalNotes
         }
     }
 
-    private bool IsNeighbor(string place) => MoveMark.In(Routes, place) is var mark
-        && (_services.GetKeyedService<StatesMoveIn>(mark.Name)?.Store ?? (mark.Exists ? mark.Store : null)) == Store;
+    private bool IsNeighbor(string place) => MigrationMark.In(Routes, place) is var mark
+        && (_services.GetKeyedService<StateMigrationIn>(mark.Name)?.Store ?? (mark.Exists ? mark.Store : null)) == Store;
 
     private bool IsTransactional(StateId state) => Placement is var placement
         && placement.ReadersOf(OldKeys.Of(placement.Format, state)).Select(reader => reader.State == state ? reader.Mapping : null)

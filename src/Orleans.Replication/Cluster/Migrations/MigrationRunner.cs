@@ -5,8 +5,8 @@ using Orleans.Runtime;
 
 namespace Orleans.Replication.Cluster.Migrations;
 
-/// <summary>Runs the passes of a move while this silo is its <see cref="MoveSilos.Runner"/>, and stores their results.</summary>
-internal sealed partial class MoveRunner(StoreMove move, SiloAddress self, ILogger logger)
+/// <summary>Runs the passes of a move while this silo is its <see cref="MigrationSilos.Runner"/>, and stores their results.</summary>
+internal sealed partial class MigrationRunner(Migration move, SiloAddress self, ILogger logger)
 {
     private static readonly Backoff Pauses = new(TimeSpan.FromMilliseconds(500), TimeSpan.FromSeconds(10));
     private static readonly TimeSpan SaveInterval = TimeSpan.FromSeconds(1);
@@ -71,7 +71,7 @@ internal sealed partial class MoveRunner(StoreMove move, SiloAddress self, ILogg
         await move.ReopenAsync(stopping).ConfigureAwait(false);
         await move.ReportBypassAsync(stopping).ConfigureAwait(false);
         var silos = move.Silos.Known;
-        var stored = await StoreMoveTable.ReadAsync(move.Routes, Name, stopping).ConfigureAwait(false);
+        var stored = await MigrationTable.ReadAsync(move.Routes, Name, stopping).ConfigureAwait(false);
         if (stored.OpenBypasses(move.Silos.All).Count > 0
             || !IsDue(stored, silos, move.Options.CompareInterval, move.Time.GetUtcNow()))
             return;
@@ -79,7 +79,7 @@ internal sealed partial class MoveRunner(StoreMove move, SiloAddress self, ILogg
         var isFirst = start.Passes == 0;
         var (began, rowsBefore) = (move.Time.GetTimestamp(), isFirst ? start.RowsSoFar : 0);
         var saved = began;
-        var pass = new MovePass
+        var pass = new MigrationPass
         {
             IsFirst = isFirst,
             Accepts = start.Accepts,
@@ -95,13 +95,13 @@ internal sealed partial class MoveRunner(StoreMove move, SiloAddress self, ILogg
             return;
         var end = await ChangeAsync(progress => Finish(progress, start, pass, silos), stopping).ConfigureAwait(false);
         _lastError = null;
-        var summary = MoveReport.Describe(move.Mark, end, move.Silos, obstacle: null).Summary;
+        var summary = MigrationReport.Describe(move.Mark, end, move.Silos, obstacle: null).Summary;
         if (!isFirst && (!pass.IsClean || end.Undecided().Any()))
             LogDifferences(Name, summary, string.Join(' ', pass.Examples));
         else if (end.IsEqual != start.IsEqual || isFirst || pass.Accepts)
             LogProgress(Name, summary);
 
-        async Task CheckpointAsync(MovePass running, CancellationToken cancellationToken)
+        async Task CheckpointAsync(MigrationPass running, CancellationToken cancellationToken)
         {
             if (move.Time.GetElapsedTime(saved) >= SaveInterval)
             {
@@ -117,14 +117,14 @@ internal sealed partial class MoveRunner(StoreMove move, SiloAddress self, ILogg
         }
     }
 
-    private static void Save(StoreProgress progress, MovePass pass)
+    private static void Save(StoreProgress progress, MigrationPass pass)
     {
         (progress.RowsSoFar, progress.Error) = (pass.Rows, "");
         progress.Cursor = pass.IsFirst && progress.Passes == 0 ? pass.Cursor : "";
         progress.IsEqual &= pass.IsClean;
     }
 
-    private void Finish(StoreProgress progress, StoreProgress start, MovePass pass, IReadOnlyList<string> silos)
+    private void Finish(StoreProgress progress, StoreProgress start, MigrationPass pass, IReadOnlyList<string> silos)
     {
         (progress.Cursor, progress.RowsSoFar, progress.Rows, progress.Error) = ("", 0, pass.Rows, "");
         (progress.Changed, progress.Conflicts, progress.Problems) = (pass.Changed, pass.Conflicts, pass.Problems);
@@ -147,7 +147,7 @@ internal sealed partial class MoveRunner(StoreMove move, SiloAddress self, ILogg
 
     private async Task ReportAsync(Exception error, CancellationToken stopping)
     {
-        var message = MovePass.Printable(error.Message);
+        var message = MigrationPass.Printable(error.Message);
         if (message != _lastError)
             LogFailed(error, Name);
         _lastError = message;
@@ -163,7 +163,7 @@ internal sealed partial class MoveRunner(StoreMove move, SiloAddress self, ILogg
     }
 
     private async Task<StoreProgress> ChangeAsync(Action<StoreProgress> change, CancellationToken cancellationToken) =>
-        Progress = await StoreMoveTable.ChangeAsync(move.Routes, Name, change, cancellationToken).ConfigureAwait(false);
+        Progress = await MigrationTable.ChangeAsync(move.Routes, Name, change, cancellationToken).ConfigureAwait(false);
 
     [LoggerMessage(Level = LogLevel.Information, Message = "{Move}: this silo copies, after {Rows} rows.")]
     private partial void LogCopying(string move, long rows);

@@ -10,11 +10,11 @@ using Orleans.Replication.Raft.Model;
 namespace Orleans.Replication.Cluster.Migrations;
 
 /// <summary>The progress of each move from or to another store, by its name. Only the group <c>default</c> has records.</summary>
-internal sealed class StoreMoveTable() : ProviderTable<StoreProgress>(TableName), IRemoteTable
+internal sealed class MigrationTable() : ProviderTable<StoreProgress>(TableName), IRemoteTable
 {
     public const string TableName = "store-moves";
 
-    public static void Register(IServiceCollection services) => GroupTables.Register(services, (_, _) => new StoreMoveTable());
+    public static void Register(IServiceCollection services) => GroupTables.Register(services, (_, _) => new MigrationTable());
 
     /// <summary>Reads the progress of a move, linearizably. It is empty before the first change.</summary>
     public static async Task<StoreProgress> ReadAsync(DataRoutes routes, string name, CancellationToken cancellationToken) =>

@@ -11,14 +11,14 @@ using Orleans.Storage;
 namespace Orleans.Replication.Providers.Storage.Migrations;
 
 /// <summary>Keeps the states of a storage provider equal in any other <see cref="IGrainStorage"/>.</summary>
-internal sealed class StatesMoveOut(IServiceProvider services, StateMoves moves, string targetName, StateMoveOutOptions options)
-    : StoreMoveOut<StatesMoveOut.TypedState>(services, moves.Provider, options), IMoveOut
+internal sealed class StateMigrationOut(IServiceProvider services, StateMigrations moves, string targetName, StateMoveOutOptions options)
+    : MigrationOut<StateMigrationOut.TypedState>(services, moves.Provider, options), IMigrationOut
 {
     private const int BatchRows = 500;
     private const string NoType = $"No grain class declares it. Add its type to {nameof(StateMoveOutOptions.StateTypes)}.";
 
     private readonly string _provider = moves.Provider;
-    private readonly MovedRows _rows = moves.Rows;
+    private readonly MigratedRows _rows = moves.Rows;
     private readonly ConcurrentDictionary<Type, Copier> _copiers = [];
     private readonly bool _leavesWaitingRows = options.LeaveWaitingRows;
     private readonly Dictionary<string, Type> _named = new(options.StateTypes);
@@ -38,7 +38,7 @@ internal sealed class StatesMoveOut(IServiceProvider services, StateMoves moves,
         try
         {
             await Target.ReadStateAsync(state.Name, state.Grain, theirs, cancellationToken).ConfigureAwait(false);
-            if (!theirs.RecordExists || MovedRow.HashOf(await Own.FindAsync(state.Grain, state.Name, cancellationToken).ConfigureAwait(false)) != 0)
+            if (!theirs.RecordExists || MigratedRow.HashOf(await Own.FindAsync(state.Grain, state.Name, cancellationToken).ConfigureAwait(false)) != 0)
                 return;
         }
         catch (Exception error) when (error is not OutOfMemoryException && !cancellationToken.IsCancellationRequested)
@@ -48,7 +48,7 @@ internal sealed class StatesMoveOut(IServiceProvider services, StateMoves moves,
         }
 
         if (theirs.RecordExists && SharedRows.AreCommonIn(Target)
-            && (await StoreMoveTable.ReadAsync(Routes, Mark.Name, cancellationToken).ConfigureAwait(false)).IsEqual)
+            && (await MigrationTable.ReadAsync(Routes, Mark.Name, cancellationToken).ConfigureAwait(false)).IsEqual)
         {
             throw new ReplicationConfigurationException(
                 $"The target of '{Mark.Name}' has the {SharedRows.Describe(Target, state)} already. If another state "
@@ -68,7 +68,7 @@ internal sealed class StatesMoveOut(IServiceProvider services, StateMoves moves,
 
     public Task FollowAsync(GrainId grain, string name, CancellationToken cancellationToken)
     {
-        return grain.Type == MovedRow.Type ? Task.CompletedTask : FollowAsync(() => CopyStoredAsync(new(grain, name)), cancellationToken);
+        return grain.Type == MigratedRow.Type ? Task.CompletedTask : FollowAsync(() => CopyStoredAsync(new(grain, name)), cancellationToken);
 
         async Task CopyStoredAsync(StateId state)
         {
@@ -81,7 +81,7 @@ internal sealed class StatesMoveOut(IServiceProvider services, StateMoves moves,
         }
     }
 
-    public override async Task RunAsync(MovePass pass, CancellationToken cancellationToken)
+    public override async Task RunAsync(MigrationPass pass, CancellationToken cancellationToken)
     {
         await PlaceWaitingRowsAsync(pass, cancellationToken).ConfigureAwait(false);
         var shared = await SharedRows.FindAsync(_rows, Target, cancellationToken).ConfigureAwait(false);
@@ -119,13 +119,13 @@ internal sealed class StatesMoveOut(IServiceProvider services, StateMoves moves,
         _copiers.GetOrAdd(type, static type => (Copier)Activator.CreateInstance(typeof(Copier<>).MakeGenericType(type))!);
 
     /// <summary>A target needs grain ids. So each waiting row of a move in goes to its grain first, if that is certain.</summary>
-    private async Task PlaceWaitingRowsAsync(MovePass pass, CancellationToken cancellationToken)
+    private async Task PlaceWaitingRowsAsync(MigrationPass pass, CancellationToken cancellationToken)
     {
         await Services.GetRequiredService<BackgroundReviews>().RequireRecoveredAsync(moves, cancellationToken).ConfigureAwait(false);
         await foreach (var page in _rows.ScanAsync(cancellationToken).ConfigureAwait(false))
         {
             var waiting = page.FindAll(row => row.IsWaiting);
-            List<MovedRow> taken = [];
+            List<MigratedRow> taken = [];
             foreach (var (row, verdict) in waiting.Zip(await moves.Review.JudgeAsync(waiting, cancellationToken).ConfigureAwait(false)))
             {
                 if (verdict.Owner is { } owner)
@@ -139,7 +139,7 @@ internal sealed class StatesMoveOut(IServiceProvider services, StateMoves moves,
             await pass.Checkpoint(pass, cancellationToken).ConfigureAwait(false);
         }
 
-        void Leave(MovedRow row)
+        void Leave(MigratedRow row)
         {
             pass.Waiting++;
             if (!_leavesWaitingRows)
@@ -153,13 +153,13 @@ internal sealed class StatesMoveOut(IServiceProvider services, StateMoves moves,
 
     /// <summary>Returns the states among some records, with their types.</summary>
     private async Task<List<TypedState>> SelectAsync(
-        ScannedRecord[] records, SharedRows shared, MovePass pass, CancellationToken cancellationToken)
+        ScannedRecord[] records, SharedRows shared, MigrationPass pass, CancellationToken cancellationToken)
     {
         List<TypedState> states = [];
         foreach (var record in records)
         {
-            var state = MovedRows.ReadKey(record.Key.Span);
-            if (state.Grain.Type == MovedRow.Type || (GrainRecord.Decode(record.Value).Kind != GrainRecordKind.State && shared.IsUsed(state)))
+            var state = MigratedRows.ReadKey(record.Key.Span);
+            if (state.Grain.Type == MigratedRow.Type || (GrainRecord.Decode(record.Value).Kind != GrainRecordKind.State && shared.IsUsed(state)))
                 continue;
             if (shared.IsContested(state))
             {
@@ -217,13 +217,13 @@ internal sealed class StatesMoveOut(IServiceProvider services, StateMoves moves,
     private abstract class Copier
     {
         /// <returns>Null if the target is equal now. Otherwise the etag of the state in this cluster.</returns>
-        public abstract Task<string?> RunAsync(StatesMoveOut move, TypedState typed, bool mayWrite, CancellationToken cancellationToken);
+        public abstract Task<string?> RunAsync(StateMigrationOut move, TypedState typed, bool mayWrite, CancellationToken cancellationToken);
     }
 
     private sealed class Copier<T> : Copier
     {
         /// <remarks>The target is read first. So its etag refuses this copy if a copy of a newer value was faster.</remarks>
-        public override async Task<string?> RunAsync(StatesMoveOut move, TypedState typed, bool mayWrite, CancellationToken cancellationToken)
+        public override async Task<string?> RunAsync(StateMigrationOut move, TypedState typed, bool mayWrite, CancellationToken cancellationToken)
         {
             var state = typed.State;
             for (var attempt = 0; attempt < MaxCopies; attempt++)

@@ -8,8 +8,8 @@ namespace Orleans.Replication.Cluster.Migrations;
 /// <summary>A move to another store. Each write also goes to that store, so all stays equal after a pass has found it equal.</summary>
 /// <param name="provider">The provider's name in the catalog.</param>
 /// <typeparam name="TKey">Names a state or a reminder.</typeparam>
-internal abstract class StoreMoveOut<TKey>(IServiceProvider services, string provider, StoreMoveOptions options)
-    : StoreMove(services, MoveMark.Out(services.GetRequiredService<DataRoutes>(), provider), options)
+internal abstract class MigrationOut<TKey>(IServiceProvider services, string provider, StoreMoveOptions options)
+    : Migration(services, MigrationMark.Out(services.GetRequiredService<DataRoutes>(), provider), options)
     where TKey : notnull
 {
     /// <summary>How often a copy is repeated because the row has changed meanwhile.</summary>
@@ -26,11 +26,11 @@ internal abstract class StoreMoveOut<TKey>(IServiceProvider services, string pro
     private readonly ConcurrentDictionary<TKey, string> _repaired = [];
 
     /// <remarks>If the target is also the old store, a pass before the end of the move in would remove what is not copied yet.</remarks>
-    public override string? Obstacle => !MoveIn.IsCopied && (MoveIn.Exists || MoveSilos.Read(Services, MoveIn.Name).Runner is not null)
+    public override string? Obstacle => !MoveIn.IsCopied && (MoveIn.Exists || MigrationSilos.Read(Services, MoveIn.Name).Runner is not null)
         ? $"It begins when '{MoveIn.Name}' is complete."
         : Options.WaitForAllSilos ? Silos.Obstacle : null;
 
-    protected MoveMark MoveIn => field ??= MoveMark.In(Routes, provider);
+    protected MigrationMark MoveIn => field ??= MigrationMark.In(Routes, provider);
 
     /// <summary>Makes the target follow a write. Until all was equal once, a failure only delays the move.</summary>
     /// <exception cref="ReplicationOutcomeUnknownException">The application may switch to the target, which lacks the write.</exception>
@@ -57,7 +57,7 @@ internal abstract class StoreMoveOut<TKey>(IServiceProvider services, string pro
 
     /// <summary>Copies rows in the first pass. In a later one, adds those that differ to <paramref name="suspects"/>.</summary>
     protected async Task VisitAsync(
-        IEnumerable<TKey> keys, List<(TKey Key, string Version)> suspects, MovePass pass, CancellationToken cancellationToken)
+        IEnumerable<TKey> keys, List<(TKey Key, string Version)> suspects, MigrationPass pass, CancellationToken cancellationToken)
     {
         await ForEachAsync(keys, key => key, VisitOneAsync, pass, cancellationToken).ConfigureAwait(false);
         if (suspects.Count >= MaxSuspects)
@@ -78,7 +78,7 @@ internal abstract class StoreMoveOut<TKey>(IServiceProvider services, string pro
     }
 
     /// <summary>Ends a pass.</summary>
-    protected async Task FinishAsync(List<(TKey Key, string Version)> suspects, MovePass pass, CancellationToken cancellationToken)
+    protected async Task FinishAsync(List<(TKey Key, string Version)> suspects, MigrationPass pass, CancellationToken cancellationToken)
     {
         await DecideAsync(suspects, pass, cancellationToken).ConfigureAwait(false);
         if (pass.IsClean)
@@ -86,7 +86,7 @@ internal abstract class StoreMoveOut<TKey>(IServiceProvider services, string pro
     }
 
     /// <summary>Repairs or reports the rows that still differ, and empties the list.</summary>
-    private async Task DecideAsync(List<(TKey Key, string Version)> suspects, MovePass pass, CancellationToken cancellationToken)
+    private async Task DecideAsync(List<(TKey Key, string Version)> suspects, MigrationPass pass, CancellationToken cancellationToken)
     {
         if (suspects.Count == 0)
             return;
@@ -131,7 +131,7 @@ internal abstract class StoreMoveOut<TKey>(IServiceProvider services, string pro
 
     /// <summary>A row that fails is a problem. If many fail in a row, a store is down, and the pass ends.</summary>
     private static Task ForEachAsync<T>(
-        IEnumerable<T> items, Func<T, TKey> keyOf, Func<T, Task> use, MovePass pass, CancellationToken cancellationToken)
+        IEnumerable<T> items, Func<T, TKey> keyOf, Func<T, Task> use, MigrationPass pass, CancellationToken cancellationToken)
     {
         var failures = 0;
         var parallel = new ParallelOptions { MaxDegreeOfParallelism = MaxParallel, CancellationToken = cancellationToken };
@@ -156,7 +156,7 @@ internal abstract class StoreMoveOut<TKey>(IServiceProvider services, string pro
     {
         try
         {
-            var progress = await StoreMoveTable
+            var progress = await MigrationTable
                 .ChangeAsync(Routes, Mark.Name, progress => (progress.Missed, progress.IsEqual) = (true, false), cancellationToken)
                 .ConfigureAwait(false);
             return !progress.WasEqual;

@@ -18,8 +18,8 @@ namespace Orleans.Replication.Providers.Reminders.Migrations;
 /// Copies the reminders of another table. Each reminder is written together with a receipt: the same record under another service
 /// id. A reminder with a receipt is not copied again, so a removed one does not come back.
 /// </summary>
-internal sealed class RemindersMoveIn(IServiceProvider services, OtherReminderTable old, MoveInOptions options)
-    : StoreMove(services, MoveMark.In(services.GetRequiredService<DataRoutes>(), DataNames.Reminders), options), IMoveIn, IDisposable
+internal sealed class ReminderMigrationIn(IServiceProvider services, OtherReminderTable old, MoveInOptions options)
+    : Migration(services, MigrationMark.In(services.GetRequiredService<DataRoutes>(), DataNames.Reminders), options), IMigrationIn, IDisposable
 {
     /// <summary>
     /// A setting that stays after the move collects at most this many receipts of reminders that were never copied.
@@ -43,13 +43,13 @@ internal sealed class RemindersMoveIn(IServiceProvider services, OtherReminderTa
         "Replace its line with UseRaftReminderService. Add the old provider only inside MoveRemindersFrom.");
 
     private readonly string _service = services.GetRequiredService<IOptions<ClusterOptions>>().Value.ServiceId;
-    private readonly GrainRecords _records = new(services, ReminderMoves.RouteOf(services), ReminderStateTable.TableName);
+    private readonly GrainRecords _records = new(services, ReminderMigrations.RouteOf(services), ReminderStateTable.TableName);
     private readonly bool _mayLoad = services.GetRequiredService<IServiceProviderIsService>().IsService(typeof(IReplicationHost));
-    private readonly RaftReminderTable _receipts = ReminderMoves.TableOf(services, ReminderReceipts.ServiceOf(services));
+    private readonly RaftReminderTable _receipts = ReminderMigrations.TableOf(services, ReminderReceipts.ServiceOf(services));
     private readonly string _receiptService = ReminderReceipts.ServiceOf(services);
     private volatile bool _mayBeCorrected = true;
 
-    public override string Store { get; } = MoveMark.StoreOf(options.ServiceId, options.StoreName ?? "");
+    public override string Store { get; } = MigrationMark.StoreOf(options.ServiceId, options.StoreName ?? "");
 
     /// <summary>True if the silo has a reminder table beside the Raft table and those of moves.</summary>
     public bool HasSecondProvider { get; init; }
@@ -76,9 +76,9 @@ internal sealed class RemindersMoveIn(IServiceProvider services, OtherReminderTa
     {
         if (!IsCopied)
             return true;
-        if (!_mayBeCorrected || !_mayLoad || Mark.IsUnchecked || MoveMark.Out(Routes, DataNames.Reminders).Exists)
+        if (!_mayBeCorrected || !_mayLoad || Mark.IsUnchecked || MigrationMark.Out(Routes, DataNames.Reminders).Exists)
             return false;
-        var progress = await StoreMoveTable.ReadAsync(Routes, Mark.Name, cancellationToken).ConfigureAwait(false);
+        var progress = await MigrationTable.ReadAsync(Routes, Mark.Name, cancellationToken).ConfigureAwait(false);
         return _mayBeCorrected = progress.Undecided().Any(rows => rows.Kind == RowKind.Empty.Text);
     }
 
@@ -116,10 +116,10 @@ internal sealed class RemindersMoveIn(IServiceProvider services, OtherReminderTa
         return JudgeStore(census);
     }
 
-    public override async Task RunAsync(MovePass pass, CancellationToken cancellationToken)
+    public override async Task RunAsync(MigrationPass pass, CancellationToken cancellationToken)
     {
         // The old store may be the target now. Its changes must not come back.
-        if (Mark.IsCopied && MoveMark.Out(Routes, DataNames.Reminders).Exists)
+        if (Mark.IsCopied && MigrationMark.Out(Routes, DataNames.Reminders).Exists)
         {
             var all = (await _receipts.ReadRows(0, 0, cancellationToken).ConfigureAwait(false)).Reminders;
             pass.Rows = all.Count(IsOfCopy);
@@ -148,7 +148,7 @@ internal sealed class RemindersMoveIn(IServiceProvider services, OtherReminderTa
         if (pass.IsFirst)
             return;
         var isDecided = await JudgeStore(census).SaveAsync(Routes, Mark.Name, Store, cancellationToken).ConfigureAwait(false);
-        await StoreMoveTable.ChangeAsync(Routes, Mark.Name, progress => progress.IsReviewed = true, cancellationToken).ConfigureAwait(false);
+        await MigrationTable.ChangeAsync(Routes, Mark.Name, progress => progress.IsReviewed = true, cancellationToken).ConfigureAwait(false);
         if (isDecided && pass is { WasEqual: true, IsClean: true } && !census.HasHeldRows)
             await LimitReceiptsAsync(removals, cancellationToken).ConfigureAwait(false);
     }
@@ -182,9 +182,9 @@ internal sealed class RemindersMoveIn(IServiceProvider services, OtherReminderTa
     /// <summary>Adds the findings that concern the whole store. A reminder table does not show the states beside it.</summary>
     private RowCensus JudgeStore(RowCensus census)
     {
-        var moves = Services.GetServices<StoreMove>().Select(move => move.Mark.Name).ToList();
+        var moves = Services.GetServices<Migration>().Select(move => move.Mark.Name).ToList();
         var storages = Services.GetServices<ProviderClaim>().Where(provider => DataNames.KindOf(provider.Name) == DataNames.Storage)
-            .Select(provider => MoveMark.In(Routes, provider.Name)).ToList();
+            .Select(provider => MigrationMark.In(Routes, provider.Name)).ToList();
         census.ListIfEmpty();
         if (storages.Count > 0 && !storages.Exists(mark => mark.Exists || moves.Contains(mark.Name)))
             census.List(States, example: null, rows: 0);
@@ -205,7 +205,7 @@ internal sealed class RemindersMoveIn(IServiceProvider services, OtherReminderTa
         }
     }
 
-    private async Task CopyAsync(IEnumerable<ReminderEntry> rows, RowCensus census, MovePass pass, CancellationToken cancellationToken)
+    private async Task CopyAsync(IEnumerable<ReminderEntry> rows, RowCensus census, MigrationPass pass, CancellationToken cancellationToken)
     {
         foreach (var batch in rows.DistinctBy(ReminderId.Of).Chunk(BatchRows))
         {
@@ -215,7 +215,7 @@ internal sealed class RemindersMoveIn(IServiceProvider services, OtherReminderTa
     }
 
     /// <returns>False if another silo has changed one of the reminders meanwhile.</returns>
-    private async Task<bool> TryCopyAsync(ReminderEntry[] rows, RowCensus census, MovePass pass, CancellationToken cancellationToken)
+    private async Task<bool> TryCopyAsync(ReminderEntry[] rows, RowCensus census, MigrationPass pass, CancellationToken cancellationToken)
     {
         // Both records of a reminder are in one group, so they are read from one snapshot.
         List<GrainKey> keys = [.. rows.SelectMany(row => new[] { KeyOf(_receiptService, row), KeyOf(_service, row) })];
@@ -264,7 +264,7 @@ internal sealed class RemindersMoveIn(IServiceProvider services, OtherReminderTa
     }
 
     /// <summary>A removal is never copied: the old store may have lost its data, or may have been emptied on purpose.</summary>
-    private async Task ReportVanishedAsync(ReminderEntry receipt, MovePass pass, CancellationToken cancellationToken)
+    private async Task ReportVanishedAsync(ReminderEntry receipt, MigrationPass pass, CancellationToken cancellationToken)
     {
         if (await _records.FindAsync(KeyOf(_service, receipt), cancellationToken).ConfigureAwait(false) is null)
             return;

@@ -9,10 +9,10 @@ using Orleans.Runtime;
 namespace Orleans.Replication.Providers.Reminders.Migrations;
 
 /// <summary>Keeps the reminders equal in any other <see cref="IReminderTable"/>. That includes removing those that only it has.</summary>
-internal sealed class RemindersMoveOut(IServiceProvider services, OtherReminderTable target, StoreMoveOptions options)
-    : StoreMoveOut<ReminderId>(services, DataNames.Reminders, options), IMoveOut, IDisposable
+internal sealed class ReminderMigrationOut(IServiceProvider services, OtherReminderTable target, StoreMoveOptions options)
+    : MigrationOut<ReminderId>(services, DataNames.Reminders, options), IMigrationOut, IDisposable
 {
-    private readonly RaftReminderTable _own = ReminderMoves.TableOf(
+    private readonly RaftReminderTable _own = ReminderMigrations.TableOf(
         services, services.GetRequiredService<IOptions<ClusterOptions>>().Value.ServiceId);
 
     /// <summary>Makes the target follow a change of a reminder.</summary>
@@ -22,7 +22,7 @@ internal sealed class RemindersMoveOut(IServiceProvider services, OtherReminderT
     public Task FollowAsync(GrainId grain, string name, CancellationToken cancellationToken) =>
         FollowAsync(new ReminderId(grain, name), cancellationToken);
 
-    public override async Task RunAsync(MovePass pass, CancellationToken cancellationToken)
+    public override async Task RunAsync(MigrationPass pass, CancellationToken cancellationToken)
     {
         List<(ReminderId, string)> suspects = [];
         for (var slice = pass.Cursor.Length == 0 ? 0 : int.Parse(pass.Cursor, CultureInfo.InvariantCulture);
