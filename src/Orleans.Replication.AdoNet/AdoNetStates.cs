@@ -26,7 +26,7 @@ internal sealed class AdoNetStates : IOldStates, IDisposable
     private readonly DbDataSource _source;
     private readonly bool _ownsSource;
     private readonly char _marker;
-    private readonly RowKeys _keys;
+    private readonly AdoNetRowKeys _keys;
 
     /// <exception cref="OrleansConfigurationException">The options have no database, or the application lacks its driver.</exception>
     public AdoNetStates(AdoNetGrainStorageOptions options, string serviceId, string provider)

@@ -13,57 +13,57 @@ namespace Orleans.Replication.Journaling;
 /// journal. The headers of a provider are next to each other, so that journals can be listed without reading their segments.
 /// </summary>
 internal sealed class JournalSegmentTable()
-    : ProviderTable<JournalCommand>(SegmentKeys.TableName), IRemoteTable, IPipelinedTable, ISpaceUser
+    : ProviderTable<SegmentCommand>(SegmentKeys.TableName), IRemoteTable, IPipelinedTable, ISpaceUser
 {
     /// <inheritdoc/>
-    protected override JournalCommand Decode(ref FieldReader payload) => JournalCommand.Decode(ref payload);
+    protected override SegmentCommand Decode(ref FieldReader payload) => SegmentCommand.Decode(ref payload);
 
     /// <inheritdoc/>
-    protected override bool Validate(in JournalCommand command, FieldReader key)
+    protected override bool Validate(in SegmentCommand command, FieldReader key)
     {
         key.Skip();
         return key.Byte() == SegmentKeys.HeaderKind;
     }
 
     /// <inheritdoc/>
-    protected override CommandOutcome Apply(in JournalCommand command, in CommandContext context, IStateTransaction state)
+    protected override CommandOutcome Apply(in SegmentCommand command, in CommandContext context, IStateTransaction state)
     {
-        var header = state.TryGet(context.Key, out var record) ? JournalHeader.Decode(record.Value) : JournalHeader.Empty;
+        var header = state.TryGet(context.Key, out var record) ? DurableJournalHeader.Decode(record.Value) : DurableJournalHeader.Empty;
         return command switch
         {
-            JournalCommand.Write write => Write(write, context.Key, header, state),
-            JournalCommand.Create create => Create(create, context.Key, state),
-            JournalCommand.Update update => Update(update, context.Key, state),
+            SegmentCommand.Write write => Write(write, context.Key, header, state),
+            SegmentCommand.Create create => Create(create, context.Key, state),
+            SegmentCommand.Update update => Update(update, context.Key, state),
             _ => Delete(context.Key, header, state),
         };
     }
 
     /// <inheritdoc/>
-    protected override bool RunsOnFullDisk(in JournalCommand command) => command is JournalCommand.Delete;
+    protected override bool RunsOnFullDisk(in SegmentCommand command) => command is SegmentCommand.Delete;
 
     /// <summary>Writes a segment. The answer is the new header, because the writer may not know the old one.</summary>
-    private static CommandOutcome Write(JournalCommand.Write write, ReadOnlySpan<byte> key, JournalHeader header, IStateTransaction state)
+    private static CommandOutcome Write(SegmentCommand.Write write, ReadOnlySpan<byte> key, DurableJournalHeader header, IStateTransaction state)
     {
         if (write.Replaces)
             DeleteSegments(key, header, state);
         var after = (write.Replaces
-            ? new JournalHeader(header.End, header.End + 1, write.Segment.Length, 0, write.Format)
+            ? new DurableJournalHeader(header.End, header.End + 1, write.Segment.Length, 0, write.Format)
             : header with { End = header.End + 1, AppendedBytes = header.AppendedBytes + write.Segment.Length, Format = write.Format }).Encode();
         state.Put(SegmentKeys.Segment(key, header.End), FieldWriter.Record((int)write.Segment.Length + 1).Rest(write.Segment.FirstSpan).ToArray());
         state.Put(key, after);
         return CommandOutcome.Ok(after);
     }
 
-    private static CommandOutcome Create(JournalCommand.Create create, ReadOnlySpan<byte> key, IStateTransaction state)
+    private static CommandOutcome Create(SegmentCommand.Create create, ReadOnlySpan<byte> key, IStateTransaction state)
     {
-        state.Put(key, JournalHeader.Empty.Encode());
+        state.Put(key, DurableJournalHeader.Empty.Encode());
         if (create.Properties.Count > 0)
             state.Put(SegmentKeys.Properties(key), FieldWriter.Record().Properties(create.Properties).ToArray());
         return CommandOutcome.Ok();
     }
 
     /// <summary>Updates properties. The answer is the metadata after the update; empty if the journal does not exist or has another etag.</summary>
-    private static CommandOutcome Update(JournalCommand.Update update, ReadOnlySpan<byte> key, IStateTransaction state)
+    private static CommandOutcome Update(SegmentCommand.Update update, ReadOnlySpan<byte> key, IStateTransaction state)
     {
         if (StoredJournal.Find(key, state) is not { } journal || (update.ExpectedETag != 0 && update.ExpectedETag != journal.ETag))
             return CommandOutcome.Ok();
@@ -77,7 +77,7 @@ internal sealed class JournalSegmentTable()
         return CommandOutcome.Ok(StoredJournal.Find(key, state)!.EncodeMetadata());
     }
 
-    private static CommandOutcome Delete(ReadOnlySpan<byte> key, JournalHeader header, IStateTransaction state)
+    private static CommandOutcome Delete(ReadOnlySpan<byte> key, DurableJournalHeader header, IStateTransaction state)
     {
         DeleteSegments(key, header, state);
         state.Delete(SegmentKeys.Properties(key));
@@ -85,7 +85,7 @@ internal sealed class JournalSegmentTable()
         return CommandOutcome.Ok();
     }
 
-    private static void DeleteSegments(ReadOnlySpan<byte> key, JournalHeader header, IStateTransaction state)
+    private static void DeleteSegments(ReadOnlySpan<byte> key, DurableJournalHeader header, IStateTransaction state)
     {
         for (var place = header.First; place < header.End; place++)
             state.Delete(SegmentKeys.Segment(key, place));
@@ -93,7 +93,7 @@ internal sealed class JournalSegmentTable()
 }
 
 /// <summary>A change of a journal: <c>format | kind | fields</c>.</summary>
-internal abstract record JournalCommand
+internal abstract record SegmentCommand
 {
     private const byte AppendKind = 1;
     private const byte ReplaceKind = 2;
@@ -105,19 +105,19 @@ internal abstract record JournalCommand
     /// <param name="Replaces">True if the segment replaces all other segments.</param>
     /// <param name="Format">The key of the journal's format.</param>
     /// <param name="Segment">The bytes.</param>
-    public sealed record Write(bool Replaces, string Format, ReadOnlySequence<byte> Segment) : JournalCommand;
+    public sealed record Write(bool Replaces, string Format, ReadOnlySequence<byte> Segment) : SegmentCommand;
 
     /// <summary>Deletes the journal.</summary>
-    public sealed record Delete : JournalCommand;
+    public sealed record Delete : SegmentCommand;
 
     /// <summary>Creates a journal without segments. The expected version of the command is 0.</summary>
-    public sealed record Create(IReadOnlyDictionary<string, string> Properties) : JournalCommand;
+    public sealed record Create(IReadOnlyDictionary<string, string> Properties) : SegmentCommand;
 
     /// <summary>Changes properties.</summary>
     /// <param name="ExpectedETag">The expected etag of the journal; 0 for no condition.</param>
     /// <param name="Set">The properties to set.</param>
     /// <param name="Removed">The properties to remove.</param>
-    public sealed record Update(long ExpectedETag, IReadOnlyDictionary<string, string> Set, IReadOnlyList<string> Removed) : JournalCommand;
+    public sealed record Update(long ExpectedETag, IReadOnlyDictionary<string, string> Set, IReadOnlyList<string> Removed) : SegmentCommand;
 
     /// <summary>Encodes the command.</summary>
     public ReadOnlyMemory<byte> Encode()
@@ -142,7 +142,7 @@ internal abstract record JournalCommand
     }
 
     /// <summary>Decodes a command.</summary>
-    public static JournalCommand Decode(ref FieldReader reader)
+    public static SegmentCommand Decode(ref FieldReader reader)
     {
         var kind = reader.Byte();
         switch (kind)
@@ -170,7 +170,7 @@ internal abstract record JournalCommand
 /// <param name="Version">The version of the header.</param>
 /// <param name="Properties">The properties that the application has set.</param>
 /// <param name="ETag">The version of the header or of the properties, whichever is higher.</param>
-internal sealed record StoredJournal(JournalHeader Header, long Version, IReadOnlyDictionary<string, string> Properties, long ETag)
+internal sealed record StoredJournal(DurableJournalHeader Header, long Version, IReadOnlyDictionary<string, string> Properties, long ETag)
 {
     /// <summary>Reads a journal; null if it does not exist.</summary>
     /// <exception cref="UnreadableStateException">A record has another format.</exception>
@@ -179,9 +179,9 @@ internal sealed record StoredJournal(JournalHeader Header, long Version, IReadOn
         if (!state.TryGet(key, out var header))
             return null;
         if (!state.TryGet(SegmentKeys.Properties(key), out var properties))
-            return new(JournalHeader.Decode(header.Value), header.Version, new Dictionary<string, string>(), header.Version);
+            return new(DurableJournalHeader.Decode(header.Value), header.Version, new Dictionary<string, string>(), header.Version);
         var reader = FieldReader.Record(properties.Value);
-        return new(JournalHeader.Decode(header.Value), header.Version, reader.Properties(), Math.Max(header.Version, properties.Version));
+        return new(DurableJournalHeader.Decode(header.Value), header.Version, reader.Properties(), Math.Max(header.Version, properties.Version));
     }
 
     /// <summary>Converts to Orleans' type.</summary>

@@ -32,7 +32,7 @@ internal sealed class RaftJournalStorage(
     // The version that this instance last read or wrote: 0 if the journal did not exist, null before the first read or write. Metadata calls do not change it,
     // because they do not read the content.
     private long? _version;
-    private JournalHeader _header = JournalHeader.Empty;
+    private DurableJournalHeader _header = DurableJournalHeader.Empty;
 
     /// <inheritdoc/>
     public bool IsCompactionRequested =>
@@ -45,7 +45,7 @@ internal sealed class RaftJournalStorage(
         ArgumentNullException.ThrowIfNull(consumer);
         using var snapshot = await group().ReadAsync(SegmentKeys.TableName, [.. _metadata, new(SegmentKeys.Segment(key, 0), SegmentKeys.Segment(key, long.MaxValue))], cancellationToken).ConfigureAwait(true);
         var journal = StoredJournal.Find(key, snapshot);
-        Know(journal?.Header ?? JournalHeader.Empty, journal?.Version ?? 0);
+        Know(journal?.Header ?? DurableJournalHeader.Empty, journal?.Version ?? 0);
         if (journal is null)
             consumer.Complete(null);
         else
@@ -64,18 +64,18 @@ internal sealed class RaftJournalStorage(
     /// <inheritdoc/>
     public async ValueTask DeleteAsync(CancellationToken cancellationToken)
     {
-        Check(await ChangeAsync(new JournalCommand.Delete(), _version, cancellationToken).ConfigureAwait(true));
-        Know(JournalHeader.Empty, 0);
+        Check(await ChangeAsync(new SegmentCommand.Delete(), _version, cancellationToken).ConfigureAwait(true));
+        Know(DurableJournalHeader.Empty, 0);
     }
 
     /// <inheritdoc/>
     public async ValueTask<bool> CreateIfNotExistsAsync(IReadOnlyDictionary<string, string>? metadata = null, CancellationToken cancellationToken = default)
     {
         newShards.OnCreating(id);
-        var result = await ChangeAsync(new JournalCommand.Create(Checked(metadata)), 0, cancellationToken).ConfigureAwait(true);
+        var result = await ChangeAsync(new SegmentCommand.Create(Checked(metadata)), 0, cancellationToken).ConfigureAwait(true);
         if (result.Status != CommandStatus.Ok)
             return false;
-        Know(JournalHeader.Empty, result.Version);
+        Know(DurableJournalHeader.Empty, result.Version);
         return true;
     }
 
@@ -100,7 +100,7 @@ internal sealed class RaftJournalStorage(
         var expected = 0L;
         if (expectedETag is not null && (!VersionETag.TryParse(expectedETag, out expected) || expected == 0))
             return null;
-        var result = await ChangeAsync(new JournalCommand.Update(expected, Checked(set), removed), null, cancellationToken).ConfigureAwait(true);
+        var result = await ChangeAsync(new SegmentCommand.Update(expected, Checked(set), removed), null, cancellationToken).ConfigureAwait(true);
         return result.Payload.IsEmpty ? null : StoredJournal.DecodeMetadata(result.Payload);
     }
 
@@ -110,12 +110,12 @@ internal sealed class RaftJournalStorage(
     private async ValueTask WriteAsync(bool replaces, ReadOnlySequence<byte> value, CancellationToken cancellationToken)
     {
         newShards.End(id);
-        var result = await ChangeAsync(new JournalCommand.Write(replaces, format, value), _version, cancellationToken).ConfigureAwait(true);
+        var result = await ChangeAsync(new SegmentCommand.Write(replaces, format, value), _version, cancellationToken).ConfigureAwait(true);
         Check(result);
-        Know(JournalHeader.Decode(result.Payload), result.Version);
+        Know(DurableJournalHeader.Decode(result.Payload), result.Version);
     }
 
-    private IEnumerable<ReadOnlyMemory<byte>> Segments(IStateSnapshot snapshot, JournalHeader header, CancellationToken cancellationToken)
+    private IEnumerable<ReadOnlyMemory<byte>> Segments(IStateSnapshot snapshot, DurableJournalHeader header, CancellationToken cancellationToken)
     {
         foreach (var (_, record) in snapshot.ScanRange(SegmentKeys.Segment(key, header.First), SegmentKeys.Segment(key, header.End)))
         {
@@ -124,7 +124,7 @@ internal sealed class RaftJournalStorage(
         }
     }
 
-    private ValueTask<CommandResult> ChangeAsync(JournalCommand change, long? expectedVersion, CancellationToken cancellationToken)
+    private ValueTask<CommandResult> ChangeAsync(SegmentCommand change, long? expectedVersion, CancellationToken cancellationToken)
     {
         var command = new Command(SegmentKeys.TableName, key, change.Encode(), expectedVersion);
         return writer is null
@@ -143,5 +143,5 @@ internal sealed class RaftJournalStorage(
         }
     }
 
-    private void Know(JournalHeader header, long version) => (_header, _version) = (header, version);
+    private void Know(DurableJournalHeader header, long version) => (_header, _version) = (header, version);
 }

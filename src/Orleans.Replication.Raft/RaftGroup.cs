@@ -174,7 +174,7 @@ public sealed partial class RaftGroup
     /// </summary>
     /// <exception cref="GroupUnavailableException">The leadership has ended. Nothing was written.</exception>
     internal ValueTask<CommandResult> ProposeAsLeaderAsync(
-        Leadership leadership, Command command, CancellationToken cancellationToken) =>
+        LeaderTerm leadership, Command command, CancellationToken cancellationToken) =>
         ProposeAsync(command with { LeadershipEnded = leadership.Ended }, cancellationToken);
 
     /// <inheritdoc cref="Proposer.OpenSessionAsync"/>

@@ -54,7 +54,7 @@ internal sealed class ExpiryConfirmCommand : RemoteCommand
         var shorter = rules.FirstOrDefault(rule => rule.GrainType == type && rule.StateName == state)?.ShorterTicks ?? 0;
         if (shorter > 0 && !arguments.GetValue(_yes))
         {
-            await Confirmation.RequireAsync(
+            await ConfirmationPrompt.RequireAsync(
                 $"Delete each such state that has not been written for {RulesText.Of(shorter)}?",
                 arguments.InvocationConfiguration.Error,
                 cancellationToken).ConfigureAwait(false);

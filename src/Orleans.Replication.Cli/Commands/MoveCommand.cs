@@ -115,7 +115,7 @@ internal sealed class MoveCommand : RemoteCommand
         foreach (var warning in plan.Warnings)
             await errors.WriteLineAsync($"- {warning}", cancellationToken).ConfigureAwait(false);
         if (!isConfirmed)
-            await Confirmation.RequireAsync("Start the move?", errors, cancellationToken).ConfigureAwait(false);
+            await ConfirmationPrompt.RequireAsync("Start the move?", errors, cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>Shows the progress until the move has ended. A silo that does not answer gets the time of <c>--timeout</c>.</summary>

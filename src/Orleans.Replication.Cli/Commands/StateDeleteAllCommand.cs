@@ -37,7 +37,7 @@ internal sealed class StateDeleteAllCommand : DataCommand
         {
             if (!arguments.GetValue(_yes))
             {
-                await Confirmation.RequireAsync("Delete them?", arguments.InvocationConfiguration.Error, cancellationToken)
+                await ConfirmationPrompt.RequireAsync("Delete them?", arguments.InvocationConfiguration.Error, cancellationToken)
                     .ConfigureAwait(false);
             }
 

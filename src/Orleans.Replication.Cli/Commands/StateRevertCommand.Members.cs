@@ -43,7 +43,7 @@ internal sealed partial class StateRevertCommand
     private List<string> ReadMembers(ParseResult arguments)
     {
         List<string> members = [.. (arguments.GetValue(_members) ?? []).Distinct()];
-        members.ForEach(path => MemberPath.Parse(path));
+        members.ForEach(path => MemberPathParser.Parse(path));
         if (members.Count > 0 && Array.Find([_wholeGrains, _byValue, _unchecked], IsGiven) is { } option)
             throw new ArgumentException($"{option.Name} is only for a revert of whole entries. Leave it out, or leave out --member.");
         return members;
@@ -65,7 +65,7 @@ internal sealed partial class StateRevertCommand
 
         Note(arguments, "A member also goes back if a user has changed it on purpose between the backups. --dry-run shows both values.");
         if (!arguments.GetValue(_yes))
-            await Confirmation.RequireAsync("Revert them?", arguments.InvocationConfiguration.Error, cancellationToken).ConfigureAwait(false);
+            await ConfirmationPrompt.RequireAsync("Revert them?", arguments.InvocationConfiguration.Error, cancellationToken).ConfigureAwait(false);
         await AsIncompleteAsync(
             () => DataFiles.WithProgressAsync("Putting back", plan[RevertStep.PutBack], bar => run.WriteAsync(bar, cancellationToken)))
             .ConfigureAwait(false);

@@ -323,7 +323,7 @@ internal sealed partial class StateRevertCommand : DataCommand
         if (arguments.GetValue(_byValue))
             Note(arguments, "--by-value needs stopped callers: a payment and an equal refund look like no change.");
         if (!arguments.GetValue(_yes))
-            await Confirmation.RequireAsync("Revert them?", arguments.InvocationConfiguration.Error, cancellationToken)
+            await ConfirmationPrompt.RequireAsync("Revert them?", arguments.InvocationConfiguration.Error, cancellationToken)
                 .ConfigureAwait(false);
         return true;
     }

@@ -16,7 +16,7 @@ internal sealed class MemberRevertRun(AdminClient client, RevertSelection select
     private const int BatchEntries = 128;
     private const int BatchBytes = 256 << 10;
 
-    private readonly MemberNames[] _names = [.. paths.Select(MemberPath.Parse)];
+    private readonly MemberNames[] _names = [.. paths.Select(MemberPathParser.Parse)];
 
     /// <summary>The positions of the paths that a compared state has in one of the backups.</summary>
     private readonly HashSet<int> _known = [];

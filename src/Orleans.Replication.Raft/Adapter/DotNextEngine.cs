@@ -70,7 +70,7 @@ internal sealed partial class DotNextEngine : IConsensusEngine, ILogOwner
 
     public TermView View => Context.View;
 
-    public Leadership? Leadership => Context.Leadership;
+    public LeaderTerm? Leadership => Context.Leadership;
 
     public long LastIndex => _log.LastEntryIndex;
 
@@ -221,7 +221,7 @@ internal sealed partial class DotNextEngine : IConsensusEngine, ILogOwner
 
     public void OnCommandsLost() => _following.OnCommandsLost();
 
-    public bool TryOffer(Leadership leadership, long index, string member) => _leading.TryOffer(leadership, index, member);
+    public bool TryOffer(LeaderTerm leadership, long index, string member) => _leading.TryOffer(leadership, index, member);
 
     public long Learn(GroupResponse answer)
     {
@@ -233,7 +233,7 @@ internal sealed partial class DotNextEngine : IConsensusEngine, ILogOwner
 
     public ValueTask WaitForApplyAsync(long index, CancellationToken cancellationToken) => _log.WaitForApplyAsync(index, cancellationToken);
 
-    public EntryId Append(Leadership leadership, ReadOnlyMemory<byte> entry) => _leading.Append(leadership, entry.Span);
+    public LogEntryId Append(LeaderTerm leadership, ReadOnlyMemory<byte> entry) => _leading.Append(leadership, entry.Span);
 
     public void ProbeDisk() => _log.ProbeDisk();
 
@@ -241,25 +241,25 @@ internal sealed partial class DotNextEngine : IConsensusEngine, ILogOwner
 
     public void SendCommitIndex() => _leading.SendCommitIndex();
 
-    public ValueTask<long> GetReadIndexAsync(Leadership leadership, CancellationToken cancellationToken) =>
+    public ValueTask<long> GetReadIndexAsync(LeaderTerm leadership, CancellationToken cancellationToken) =>
         _leading.GetReadIndexAsync(leadership, cancellationToken);
 
-    public bool TryGetReadIndex(Leadership leadership, string asker, long askerTerm, out long index) =>
+    public bool TryGetReadIndex(LeaderTerm leadership, string asker, long askerTerm, out long index) =>
         _leading.TryGetReadIndex(leadership, asker, askerTerm, out index);
 
-    public bool TryGetLeaseIndex(Leadership leadership, out long index) => _leading.TryGetLeaseIndex(leadership, out index);
+    public bool TryGetLeaseIndex(LeaderTerm leadership, out long index) => _leading.TryGetLeaseIndex(leadership, out index);
 
     public bool IsWithinLease(long since) =>
         LeaseRule.Covers(new(Context.Setup.LeaseClock.GetElapsedTime(since), Context.Options.MinElectionTimeout), Context.Options);
 
     public Task<long> ChangeConfigurationAsync(
-        Leadership leadership, GroupConfiguration next, LoggedConfiguration instead, CancellationToken cancellationToken) =>
+        LeaderTerm leadership, GroupConfiguration next, LoggedConfiguration instead, CancellationToken cancellationToken) =>
         _leading.ChangeConfigurationAsync(leadership, next, instead, cancellationToken);
 
-    public Task TransferLeadershipAsync(Leadership leadership, string? to, CancellationToken cancellationToken) =>
+    public Task TransferLeadershipAsync(LeaderTerm leadership, string? to, CancellationToken cancellationToken) =>
         _transfer.RunAsync(leadership, to, cancellationToken);
 
-    public string? FindSuccessor(Leadership leadership) => _transfer.FindSuccessor(leadership);
+    public string? FindSuccessor(LeaderTerm leadership) => _transfer.FindSuccessor(leadership);
 
     public DateTimeOffset?[] ReadClocks() => _members.ReadClocks();
 
@@ -287,7 +287,7 @@ internal sealed partial class DotNextEngine : IConsensusEngine, ILogOwner
 
     bool ILogOwner.IsElected(long term, GroupConfiguration configuration) => _candidacy.IsElected(term, configuration);
 
-    void ILogOwner.Commit(Leadership leadership) => Rounds.Commit(leadership);
+    void ILogOwner.Commit(LeaderTerm leadership) => Rounds.Commit(leadership);
 
     long ILogOwner.FlushedIndexOf(string voter, long term) =>
         voter == Context.LocalId ? long.MaxValue : _members.FindVoter(voter)?.Progress.FlushedIndexIn(term) ?? 0;

@@ -95,7 +95,7 @@ internal sealed class EngineContext : IAsyncDisposable
     public VotePromise Promise => Setup.Promise;
 
     /// <summary>
-    /// The current term. Leader code must not read it, and uses that of its <see cref="Raft.Log.Leadership"/> (SAFETY
+    /// The current term. Leader code must not read it, and uses that of its <see cref="Raft.Log.LeaderTerm"/> (SAFETY
     /// 27).
     /// </summary>
     public long Term => Log.Term;
@@ -110,7 +110,7 @@ internal sealed class EngineContext : IAsyncDisposable
     public bool IsLeader => Cluster.LeaderId == LocalId;
 
     /// <inheritdoc cref="IConsensusEngine.Leadership"/>
-    public Leadership? Leadership => Cluster.Leadership;
+    public LeaderTerm? Leadership => Cluster.Leadership;
 
     /// <inheritdoc cref="IConsensusEngine.View"/>
     public TermView View

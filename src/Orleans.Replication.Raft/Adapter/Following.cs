@@ -85,7 +85,7 @@ internal sealed partial class Following(EngineContext engine, MemberSet members,
                 entries.Add(new(entry.Term, entry.Payload.Memory));
             try
             {
-                EntryId previous = new(append.PreviousIndex, append.PreviousTerm);
+                LogEntryId previous = new(append.PreviousIndex, append.PreviousTerm);
                 isAccepted = await _log.AppendAsync(append.Term, previous, entries, append.CommitIndex, cancellationToken)
                     .ConfigureAwait(false);
             }

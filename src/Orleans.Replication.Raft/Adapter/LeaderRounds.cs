@@ -18,7 +18,7 @@ internal interface ILeader
     uint UsedReserve { get; }
 
     /// <summary>False if the leader's disk or link is too bad (<see cref="GiveWayRule"/>). Then it sends no heartbeats.</summary>
-    bool MayLead(Leadership leadership);
+    bool MayLead(LeaderTerm leadership);
 
     /// <inheritdoc cref="OfferedEntries.ReadIndex"/>
     long ReadIndexIn(long term);
@@ -27,7 +27,7 @@ internal interface ILeader
     Heartbeat? NextSharedHeartbeat();
 
     /// <summary>If the group does not need its own heartbeats, waits until it does.</summary>
-    ValueTask QuiesceAsync(Leadership leadership, CancellationToken cancellationToken);
+    ValueTask QuiesceAsync(LeaderTerm leadership, CancellationToken cancellationToken);
 
     /// <inheritdoc cref="Quiescence.Wake()"/>
     void Wake();
@@ -39,7 +39,7 @@ internal interface ILeader
     void Describe(Append heartbeat);
 
     /// <inheritdoc cref="ILogOwner.Commit"/>
-    void Commit(Leadership leadership);
+    void Commit(LeaderTerm leadership);
 
     /// <summary>Called when a member has reported a higher term. The leader steps down.</summary>
     void OnHigherTerm(string member, long term);
@@ -71,7 +71,7 @@ internal sealed partial class LeaderRounds(EngineContext engine, MemberSet membe
     public bool HasLowVoter =>
         engine.Leadership is not null && (engine.Setup.Disk.IsLow || members.Voters.Any(member => member.Contact.Disk.IsLow));
 
-    public bool MayLead(Leadership leadership)
+    public bool MayLead(LeaderTerm leadership)
     {
         var (term, writing, voters) = (leadership.Term, engine.Log.WriteTime, engine.Members.Voters.Count);
         var tolerance = engine.Options.MaxElectionTimeout;
@@ -132,7 +132,7 @@ internal sealed partial class LeaderRounds(EngineContext engine, MemberSet membe
         return new Heartbeat { Group = engine.Options.Name, Term = period.Term, CommitIndex = ReadIndexIn(period.Term) };
     }
 
-    public async ValueTask QuiesceAsync(Leadership leadership, CancellationToken cancellationToken)
+    public async ValueTask QuiesceAsync(LeaderTerm leadership, CancellationToken cancellationToken)
     {
         if (_quiescence.TryBegin(leadership.Term, () => IsInOrder(leadership), out var isNew) is not { } period)
             return;
@@ -166,7 +166,7 @@ internal sealed partial class LeaderRounds(EngineContext engine, MemberSet membe
         engine.Silence.Report(heartbeat, engine.Members, members.HasHeardFrom);
     }
 
-    public void Commit(Leadership leadership)
+    public void Commit(LeaderTerm leadership)
     {
         var committing = engine.Log.CommitAsync(leadership);
         if (!committing.IsCompletedSuccessfully)
@@ -192,7 +192,7 @@ internal sealed partial class LeaderRounds(EngineContext engine, MemberSet membe
     /// True if the log reaches every member. Only the group's own heartbeats repeat a message that has failed. They also report
     /// when a full disk has space again, and make a leader step down if its disk hangs.
     /// </summary>
-    private bool IsInOrder(Leadership leadership)
+    private bool IsInOrder(LeaderTerm leadership)
     {
         var (term, timeout) = (leadership.Term, engine.Options.MinElectionTimeout);
         return engine.Leadership == leadership && MayLead(leadership) && members.Engaged == engine.Log.Configuration

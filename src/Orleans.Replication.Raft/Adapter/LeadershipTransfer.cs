@@ -35,7 +35,7 @@ internal sealed class LeadershipTransfer(EngineContext engine, MemberSet members
     }
 
     /// <inheritdoc cref="IConsensusEngine.TransferLeadershipAsync"/>
-    public async Task RunAsync(Leadership leadership, string? to, CancellationToken cancellationToken)
+    public async Task RunAsync(LeaderTerm leadership, string? to, CancellationToken cancellationToken)
     {
         await _turn.WaitAsync(cancellationToken).ConfigureAwait(false);
         try
@@ -62,7 +62,7 @@ internal sealed class LeadershipTransfer(EngineContext engine, MemberSet members
     }
 
     /// <inheritdoc cref="IConsensusEngine.FindSuccessor"/>
-    public string? FindSuccessor(Leadership leadership) => engine.Members.Voters
+    public string? FindSuccessor(LeaderTerm leadership) => engine.Members.Voters
         .Where(voter => voter.Id != engine.LocalId && members.HasHeardFrom(voter.Id))
         .MaxBy(voter => (members.FindVoter(voter.Id)?.Progress.FlushedIndexIn(leadership.Term) ?? 0, Random.Shared.Next()))
         ?.Id;
@@ -73,7 +73,7 @@ internal sealed class LeadershipTransfer(EngineContext engine, MemberSet members
     /// <returns>
     /// The successor. Null if the caller has not chosen one, and no voter can take over at once. Then any voter can win the next election.
     /// </returns>
-    private async Task<PeerMember?> PrepareAsync(Leadership leadership, string? to, CancellationToken cancellationToken)
+    private async Task<PeerMember?> PrepareAsync(LeaderTerm leadership, string? to, CancellationToken cancellationToken)
     {
         if ((to ?? FindSuccessor(leadership)) is not { } id)
             return null;
@@ -97,7 +97,7 @@ internal sealed class LeadershipTransfer(EngineContext engine, MemberSet members
     /// Waits a short time until the successor has the whole log. Under load, every voter is slightly behind. So when the successor has
     /// all committed entries, this leader stops accepting writes. Other voters would not vote for a successor that lacks an entry.
     /// </summary>
-    private async Task CatchUpAsync(PeerMember successor, Leadership leadership, CancellationToken cancellationToken)
+    private async Task CatchUpAsync(PeerMember successor, LeaderTerm leadership, CancellationToken cancellationToken)
     {
         Advance(Phase.Idle, Phase.CatchingUp);
         var patience = engine.Options.MinElectionTimeout + successor.Contact.Measure(pace => pace.DiskAllowance);
@@ -118,7 +118,7 @@ internal sealed class LeadershipTransfer(EngineContext engine, MemberSet members
         }
     }
 
-    private async Task ReserveAsync(PeerMember successor, Leadership leadership, CancellationToken cancellationToken)
+    private async Task ReserveAsync(PeerMember successor, LeaderTerm leadership, CancellationToken cancellationToken)
     {
         Advance(Phase.CatchingUp, Phase.Reserving);
 
@@ -140,7 +140,7 @@ internal sealed class LeadershipTransfer(EngineContext engine, MemberSet members
 
     /// <returns>False if the member cannot be reached, or does not follow this leader.</returns>
     private async Task<bool> TryHoldElectionAsync(
-        PeerMember member, Leadership leadership, string successor, CancellationToken cancellationToken)
+        PeerMember member, LeaderTerm leadership, string successor, CancellationToken cancellationToken)
     {
         Invariant.Holds(
             !engine.Lease.IsPossible(leadership), "A leader gives up its lease before it ends the promise of a voter.");

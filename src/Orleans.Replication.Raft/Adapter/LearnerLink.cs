@@ -14,7 +14,7 @@ internal sealed class LearnerLink : IAsyncDisposable
 
     /// <param name="learner">The learner, with its own channels. They are closed with this object.</param>
     /// <param name="cancellationToken">Ends the heartbeats before the leadership ends.</param>
-    public LearnerLink(PeerMember learner, Leadership leadership, Loops loops, CancellationToken cancellationToken)
+    public LearnerLink(PeerMember learner, LeaderTerm leadership, Loops loops, CancellationToken cancellationToken)
     {
         Learner = learner;
         Leadership = leadership;
@@ -24,7 +24,7 @@ internal sealed class LearnerLink : IAsyncDisposable
 
     public PeerMember Learner { get; }
 
-    public Leadership Leadership { get; }
+    public LeaderTerm Leadership { get; }
 
     public async ValueTask DisposeAsync()
     {

@@ -21,7 +21,7 @@ internal sealed class LogSender(
     public bool IsScaled => scale.Factor > 1 || snapshots.IsScaled;
 
     /// <summary>Starts to send the log, if this is a new leadership.</summary>
-    public void Begin(Leadership leadership)
+    public void Begin(LeaderTerm leadership)
     {
         if (progress.TryBegin(leadership))
             Send(SendReason.Entries, isRetry: true);
@@ -142,7 +142,7 @@ internal sealed class LogSender(
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
     private async ValueTask ExchangeAsync(
-        NextMessage message, (EntryId Previous, long Committed) read, IReadOnlyList<ReceivedEntry> entries, int factor)
+        NextMessage message, (LogEntryId Previous, long Committed) read, IReadOnlyList<ReceivedEntry> entries, int factor)
     {
         var (reason, leadership, _, _, isProbe, isBehind) = message;
         var (turn, began) = (isBehind ? Turn.Behind : Turn.Alone, time.GetTimestamp());
@@ -178,13 +178,13 @@ internal sealed class LogSender(
     }
 
     /// <summary>Starts or continues the transfer of a snapshot. Does not wait, because snapshots have their own connection.</summary>
-    private void SendSnapshot(Leadership leadership, long minIndex) => snapshots.Ensure(leadership, minIndex, index =>
+    private void SendSnapshot(LeaderTerm leadership, long minIndex) => snapshots.Ensure(leadership, minIndex, index =>
     {
         Acknowledge(leadership, index, toldCommit: 0);
         SendHeartbeat();
     });
 
-    private void Acknowledge(Leadership leadership, long index, long toldCommit)
+    private void Acknowledge(LeaderTerm leadership, long index, long toldCommit)
     {
         if (progress.Acknowledge(leadership.Term, index, toldCommit))
             leader.Commit(leadership);

@@ -140,7 +140,7 @@ internal sealed class MemberSet(EngineContext engine, Func<(ICandidate Candidate
     /// Sends the log to a removed member until it has received its removal, so that it learns of it at once. If the member cannot be
     /// reached, it will ask later (<see cref="Membership.Roster"/>).
     /// </summary>
-    public async Task SendRemovalAsync(Leadership leadership, RaftPeer peer, long removalIndex)
+    public async Task SendRemovalAsync(LeaderTerm leadership, RaftPeer peer, long removalIndex)
     {
         using var enough = CancellationTokenSource.CreateLinkedTokenSource(leadership.Ended, engine.Stopping);
         enough.CancelAfter(RequestTimeout);
@@ -160,7 +160,7 @@ internal sealed class MemberSet(EngineContext engine, Func<(ICandidate Candidate
     /// Sends a learner its committed demotion, and waits a moment for the answer. So it normally reports its new role
     /// when the change returns. Never throws, because the change is made.
     /// </summary>
-    public async Task SendDemotionAsync(Leadership leadership, string id, long index, CancellationToken cancellationToken)
+    public async Task SendDemotionAsync(LeaderTerm leadership, string id, long index, CancellationToken cancellationToken)
     {
         if (FindLearner(id)?.Learner is not { } learner)
             return;
@@ -227,7 +227,7 @@ internal sealed class MemberSet(EngineContext engine, Func<(ICandidate Candidate
         return Create(peer, new(Open(peer, Purpose.Election), Open(peer, Purpose.Replication), transfers), engine.Lease.Add(peer.Id));
     }
 
-    private LearnerLink LinkTo(RaftPeer peer, Leadership leadership, CancellationToken cancellationToken)
+    private LearnerLink LinkTo(RaftPeer peer, LeaderTerm leadership, CancellationToken cancellationToken)
     {
         var channel = Open(peer, Purpose.Learner);
         var learner = Create(peer, new(channel, channel, TransfersTo(peer, Open(peer, Purpose.LearnerSnapshot))), lease: null);

@@ -13,7 +13,7 @@ internal sealed class ReadConfirmations(EngineContext engine, MemberSet members)
 
     /// <summary>Completes when a majority has accepted a message of this leadership that was sent after the call.</summary>
     /// <exception cref="NotLeaderException">The leadership has ended.</exception>
-    public async ValueTask ConfirmAsync(Leadership leadership, CancellationToken cancellationToken)
+    public async ValueTask ConfirmAsync(LeaderTerm leadership, CancellationToken cancellationToken)
     {
         var sentBefore = engine.Lease.Sent;
         engine.Quiescence.BeginWaiting();
@@ -41,7 +41,7 @@ internal sealed class ReadConfirmations(EngineContext engine, MemberSet members)
         }
     }
 
-    private async ValueTask<bool> TryAskNearestAsync(Leadership leadership, CancellationToken cancellationToken)
+    private async ValueTask<bool> TryAskNearestAsync(LeaderTerm leadership, CancellationToken cancellationToken)
     {
         var nearest = members.FindNearestMajority();
         if (nearest.Length == 0)

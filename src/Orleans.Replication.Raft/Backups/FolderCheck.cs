@@ -178,7 +178,7 @@ internal sealed class StateCheck
             _records[table] = _records.GetValueOrDefault(table) + 1;
             if (value.Length < sizeof(long))
                 return $"a record of {value.Length} bytes is too short to have a version";
-            var version = RecordFormat.Decode(value).Version;
+            var version = StateRecordFormat.Decode(value).Version;
             return version > 0 && version <= Position.Commands
                 ? null
                 : string.Create(CultureInfo.InvariantCulture, $"a record has version {version}, but there were only {Position.Commands} commands");

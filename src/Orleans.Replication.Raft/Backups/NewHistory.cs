@@ -69,7 +69,7 @@ internal sealed class NewHistory(string group, IEnumerable<string> clusterTables
             if (value is null)
                 batch.Delete(KeyOf(table, key).AsSpan());
             else
-                batch.Put(KeyOf(table, key), RecordFormat.Encode(position.Commands, value).Whole().ToArray());
+                batch.Put(KeyOf(table, key), StateRecordFormat.Encode(position.Commands, value).Whole().ToArray());
         }
 
         var encoded = new byte[AppliedPosition.EncodedBytes];
@@ -79,7 +79,7 @@ internal sealed class NewHistory(string group, IEnumerable<string> clusterTables
         database.Write(batch);
 
         byte[]? Read(string table, byte[] key) =>
-            database.Get(KeyOf(table, key)) is { } found ? RecordFormat.Decode(found).Value.ToArray() : null;
+            database.Get(KeyOf(table, key)) is { } found ? StateRecordFormat.Decode(found).Value.ToArray() : null;
 
         static byte[] KeyOf(string table, byte[] key) => [.. StateKeys.Table(table), .. key];
     }

@@ -10,7 +10,7 @@ namespace Orleans.Replication.Raft.Consensus;
 internal sealed class CheckedCodec<T>(IConsensusCodec<T> codec, bool isStrict, Func<string, bool> tryWarn)
 {
     /// <summary>Null if the application has chosen what is stored.</summary>
-    private readonly ReadBack? _readBack =
+    private readonly JsonLossCheck? _readBack =
         codec is JsonConsensusCodec<T> { HasDefaultOptions: true } ? new(isStrict, tryWarn) : null;
 
     /// <exception cref="ArgumentException">The value cannot be encoded and decoded again.</exception>

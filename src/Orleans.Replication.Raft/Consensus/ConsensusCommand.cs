@@ -7,7 +7,7 @@ namespace Orleans.Replication.Raft.Consensus;
 /// <code>version u8, kind u8, ticket 16 bytes, kept revisions varint, revision varint, body to the end</code>
 /// </summary>
 /// <param name="Kind">The kind of change.</param>
-/// <param name="Ticket">Identifies the caller that waits for the result (<see cref="PendingResults"/>) on the proposing member. Not stored in the state.</param>
+/// <param name="Ticket">Identifies the caller that waits for the result (<see cref="WaitingCallers"/>) on the proposing member. Not stored in the state.</param>
 /// <param name="KeptRevisions">The number of revisions to keep from now on. It is part of the command, so that all members have equal states even if their settings differ.</param>
 /// <param name="Revision">The revision to roll back to. Only for <see cref="ConsensusCommandKind.Rollback"/>; otherwise 0.</param>
 /// <param name="Body">The encoded state or operation; empty for <see cref="ConsensusCommandKind.Rollback"/>.</param>
@@ -28,8 +28,8 @@ internal readonly record struct ConsensusCommand(
         header[1] = (byte)Kind;
         Ticket.TryWriteBytes(header[2..]);
         var length = 2 + TicketBytes;
-        length += Varint.Write(header[length..], (ulong)KeptRevisions);
-        length += Varint.Write(header[length..], (ulong)Revision);
+        length += Leb128.Write(header[length..], (ulong)KeptRevisions);
+        length += Leb128.Write(header[length..], (ulong)Revision);
         return [.. header[..length], .. Body.Span];
     }
 
@@ -83,7 +83,7 @@ internal readonly record struct ConsensusReply(ConsensusReplyKind Kind, long Rev
         Span<byte> reply = stackalloc byte[12];
         reply[0] = Version;
         reply[1] = (byte)Kind;
-        return reply[..(2 + Varint.Write(reply[2..], (ulong)Revision))].ToArray();
+        return reply[..(2 + Leb128.Write(reply[2..], (ulong)Revision))].ToArray();
     }
 
     /// <exception cref="LogFormatException">The bytes are not a valid reply, or have another format version.</exception>

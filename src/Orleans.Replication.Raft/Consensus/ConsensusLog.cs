@@ -114,7 +114,7 @@ internal sealed class ConsensusLog(RaftGroup group, ConsensusTable table)
 /// The callers on this member that wait for the result of their change. The table stores the result here when it applies the change. A caller cannot read it from the state later,
 /// because the revision may already have been deleted after many other changes.
 /// </summary>
-internal sealed class PendingResults
+internal sealed class WaitingCallers
 {
     private readonly ConcurrentDictionary<Guid, RevisionRecord?> _waiting = new();
 

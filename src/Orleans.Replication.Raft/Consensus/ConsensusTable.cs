@@ -12,7 +12,7 @@ internal sealed class ConsensusTable(string name, RunConsensusOperation run) : I
 
     public string Name => name;
 
-    public PendingResults Pending { get; } = new();
+    public WaitingCallers Pending { get; } = new();
 
     public CommandOutcome Apply(in CommandContext context, IStateTransaction state)
     {
@@ -113,9 +113,9 @@ internal readonly record struct ConsensusHead(long Newest, long Oldest, long Fai
         Span<byte> numbers = stackalloc byte[1 + 10 + 10 + 10];
         numbers[0] = Version;
         var length = 1;
-        length += Varint.Write(numbers[length..], (ulong)Newest);
-        length += Varint.Write(numbers[length..], (ulong)Oldest);
-        length += Varint.Write(numbers[length..], (ulong)FailedAt);
+        length += Leb128.Write(numbers[length..], (ulong)Newest);
+        length += Leb128.Write(numbers[length..], (ulong)Oldest);
+        length += Leb128.Write(numbers[length..], (ulong)FailedAt);
         return [.. numbers[..length], .. Encoding.UTF8.GetBytes(Failure)];
     }
 

@@ -18,7 +18,7 @@ internal interface IConsensusEngine : IAsyncDisposable
     /// <summary>This replica's role.</summary>
     RaftRole Role { get; }
 
-    /// <summary>The current term, as stored on disk. Leader code uses that of its <see cref="Leadership"/> instead.</summary>
+    /// <summary>The current term, as stored on disk. Leader code uses that of its <see cref="LeaderTerm"/> instead.</summary>
     long Term { get; }
 
     /// <summary>
@@ -57,11 +57,11 @@ internal interface IConsensusEngine : IAsyncDisposable
     /// Null unless this member is the leader, and has committed an entry of its own term (SAFETY 6). Take it before the
     /// first check, and act with the same object (SAFETY 27).
     /// </summary>
-    Leadership? Leadership { get; }
+    LeaderTerm? Leadership { get; }
 
     /// <summary>Appends an entry to the leader's log. The entry may or may not be committed later.</summary>
     /// <exception cref="NotLeaderException">The leadership has ended. Nothing was written.</exception>
-    EntryId Append(Leadership leadership, ReadOnlyMemory<byte> entry);
+    LogEntryId Append(LeaderTerm leadership, ReadOnlyMemory<byte> entry);
 
     /// <summary>Returns a task that completes when an entry is on this member's disk.</summary>
     Task FlushOf(long index);
@@ -82,7 +82,7 @@ internal interface IConsensusEngine : IAsyncDisposable
     void SendCommitIndex();
 
     /// <summary>On the leader: true if a member may commit this entry as soon as it has flushed it too (SAFETY 26).</summary>
-    bool TryOffer(Leadership leadership, long index, string member);
+    bool TryOffer(LeaderTerm leadership, long index, string member);
 
     /// <summary>
     /// Takes the entries that a leader's answer reports as committed, or offers. They are committed after their flush.
@@ -95,11 +95,11 @@ internal interface IConsensusEngine : IAsyncDisposable
     /// confirm that this member is still the leader (SAFETY 6).
     /// </summary>
     /// <exception cref="NotLeaderException">The leadership has ended.</exception>
-    ValueTask<long> GetReadIndexAsync(Leadership leadership, CancellationToken cancellationToken);
+    ValueTask<long> GetReadIndexAsync(LeaderTerm leadership, CancellationToken cancellationToken);
 
     /// <summary>Like <see cref="GetReadIndexAsync"/>, if the request of a member is enough to confirm the leader.</summary>
     /// <seealso cref="Rules.ReadRule"/>
-    bool TryGetReadIndex(Leadership leadership, string asker, long askerTerm, out long index);
+    bool TryGetReadIndex(LeaderTerm leadership, string asker, long askerTerm, out long index);
 
     /// <summary>On the leader: the last entry that a peer has acknowledged to have on disk. Null if this member is not the leader, or does not know the peer.</summary>
     long? MatchIndexOf(string id);
@@ -111,7 +111,7 @@ internal interface IConsensusEngine : IAsyncDisposable
     /// On a leader with a lease: returns the last committed or offered entry. It is current at some moment during the call.
     /// The lease is checked after reading it. Returns false if there is no lease.
     /// </summary>
-    bool TryGetLeaseIndex(Leadership leadership, out long index);
+    bool TryGetLeaseIndex(LeaderTerm leadership, out long index);
 
     /// <inheritdoc cref="RaftGroup.GetStaleness"/>
     TimeSpan? Staleness { get; }
@@ -134,7 +134,7 @@ internal interface IConsensusEngine : IAsyncDisposable
     /// <paramref name="to"/> cannot be reached, or does not have the whole log. This member remains the leader, but may have no lease until the next term.
     /// </exception>
     /// <exception cref="NotLeaderException">The leadership has ended.</exception>
-    Task TransferLeadershipAsync(Leadership leadership, string? to, CancellationToken cancellationToken);
+    Task TransferLeadershipAsync(LeaderTerm leadership, string? to, CancellationToken cancellationToken);
 
     /// <summary>
     /// For a member that started with an empty disk: allows it to follow leaders of this term and later terms. Call this when a majority of the other members agrees on a leader
@@ -192,7 +192,7 @@ internal interface IConsensusEngine : IAsyncDisposable
     /// <exception cref="MembershipChangeException">Another change is pending. Nothing was changed.</exception>
     /// <exception cref="OperationCanceledException">The caller cancelled, or this member is not the leader any more. The change may or may not be committed.</exception>
     Task<long> ChangeConfigurationAsync(
-        Leadership leadership, GroupConfiguration next, LoggedConfiguration instead, CancellationToken cancellationToken);
+        LeaderTerm leadership, GroupConfiguration next, LoggedConfiguration instead, CancellationToken cancellationToken);
 
     /// <summary>On the leader: the number of log entries that a learner is behind. Null if this member is not the leader, or the other member is not a learner.</summary>
     long? LagOf(string id);
@@ -237,7 +237,7 @@ internal interface IConsensusEngine : IAsyncDisposable
     bool WouldBeLow(IReadOnlyList<RaftMember> voters);
 
     /// <summary>On the leader: the reachable voter with the most log entries, or one of them at random, so that many groups get different leaders. Null if no voter can be reached.</summary>
-    string? FindSuccessor(Leadership leadership);
+    string? FindSuccessor(LeaderTerm leadership);
 
     /// <summary>Called when a peer reports a committed configuration without this member. This member then stops taking part, until its log contains a later configuration.</summary>
     Task LearnRemovalAsync(long configurationIndex, CancellationToken cancellationToken);

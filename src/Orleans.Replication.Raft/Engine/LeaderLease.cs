@@ -13,7 +13,7 @@ internal readonly record struct SentMessage(long Number, long SentAt);
 
 /// <summary>
 /// Owns the answers of the voters, and decides whether a leader may rely on them (SAFETY 6, S9). Two things end a lease
-/// early: the end of its <see cref="Leadership"/>, and a transfer (<see cref="GiveUp"/>). Both happen before they have
+/// early: the end of its <see cref="LeaderTerm"/>, and a transfer (<see cref="GiveUp"/>). Both happen before they have
 /// an effect on another member.
 /// </summary>
 /// <param name="clock">The clock for leases.</param>
@@ -30,14 +30,14 @@ internal sealed class LeaderLease(RaftGroupOptions options, string localId, Time
     public long Sent => Volatile.Read(ref _sent);
 
     /// <summary>Ends the lease for the rest of a leadership.</summary>
-    public void GiveUp(Leadership leadership)
+    public void GiveUp(LeaderTerm leadership)
     {
         lock (_gate)
             _givenUpTerm = Math.Max(_givenUpTerm, leadership.Term);
     }
 
     /// <summary>True if answers of the voters can still give a leadership a lease.</summary>
-    public bool IsPossible(Leadership leadership)
+    public bool IsPossible(LeaderTerm leadership)
     {
         lock (_gate)
             return leadership.Term > _givenUpTerm && !leadership.HasEnded;
@@ -57,7 +57,7 @@ internal sealed class LeaderLease(RaftGroupOptions options, string localId, Time
     }
 
     /// <summary>True if the leadership lasts, and no other member can lead now.</summary>
-    public bool IsHeld(Leadership leadership, GroupConfiguration configuration)
+    public bool IsHeld(LeaderTerm leadership, GroupConfiguration configuration)
     {
         Span<Confirmation> answers = stackalloc Confirmation[configuration.Voters.Count];
         lock (_gate)
@@ -68,7 +68,7 @@ internal sealed class LeaderLease(RaftGroupOptions options, string localId, Time
     }
 
     /// <inheritdoc cref="LeaseRule.SinceConfirmed"/>
-    public TimeSpan? SinceConfirmed(Leadership leadership, GroupConfiguration configuration)
+    public TimeSpan? SinceConfirmed(LeaderTerm leadership, GroupConfiguration configuration)
     {
         var answers = new Confirmation[configuration.Voters.Count];
         lock (_gate)
@@ -80,7 +80,7 @@ internal sealed class LeaderLease(RaftGroupOptions options, string localId, Time
     /// True if a majority has accepted a message of a leadership with a higher number than <paramref name="sent"/>.
     /// Shared heartbeats do not count.
     /// </summary>
-    public bool IsConfirmedAfter(Leadership leadership, long sent, GroupConfiguration configuration)
+    public bool IsConfirmedAfter(LeaderTerm leadership, long sent, GroupConfiguration configuration)
     {
         lock (_gate)
         {

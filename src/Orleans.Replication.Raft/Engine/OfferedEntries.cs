@@ -16,12 +16,12 @@ internal sealed class OfferedEntries(TimeProvider clock)
 
     /// <summary>The offers of the last term that may not be committed here yet, the oldest one first.</summary>
     private readonly Queue<(long Index, long At)> _open = [];
-    private EntryId _last;
+    private LogEntryId _last;
     private long? _leaseReadAt;
 
     /// <summary>Records an offer. Call this before the offer is sent.</summary>
     /// <returns>False if the offer must not be made.</returns>
-    public bool TryAdd(EntryId entry, long committed)
+    public bool TryAdd(LogEntryId entry, long committed)
     {
         lock (_gate)
         {

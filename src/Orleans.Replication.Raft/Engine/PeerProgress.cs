@@ -20,7 +20,7 @@ internal enum SendReason
 /// <param name="IsProbe">True if the message and its answer must be larger than a packet.</param>
 /// <param name="IsBehind">True if earlier messages are under way.</param>
 internal readonly record struct NextMessage(
-    SendReason Reason, Leadership Leadership, long Next, long ToldCommit, bool IsProbe, bool IsBehind = false);
+    SendReason Reason, LeaderTerm Leadership, long Next, long ToldCommit, bool IsProbe, bool IsBehind = false);
 
 /// <summary>
 /// Owns what a leader knows about one member's log, and decides what to send next. The sender waits for each answer,
@@ -38,7 +38,7 @@ internal sealed class PeerProgress(Func<long> lastIndex, TimeProvider time)
     private readonly Lock _gate = new();
 
     /// <summary>The indexes are valid only in its term, because another leader may have cut the member's log.</summary>
-    private Leadership? _leadership;
+    private LeaderTerm? _leadership;
 
     /// <summary>The next entry to send (nextIndex in Raft §5.3). Always above <see cref="_flushed"/>.</summary>
     private long _next = 1;
@@ -113,7 +113,7 @@ internal sealed class PeerProgress(Func<long> lastIndex, TimeProvider time)
     }
 
     /// <summary>Forgets what was known in earlier terms. Returns false if the leadership is not new.</summary>
-    public bool TryBegin(Leadership leadership)
+    public bool TryBegin(LeaderTerm leadership)
     {
         lock (_gate)
         {

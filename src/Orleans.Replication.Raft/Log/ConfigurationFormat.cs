@@ -80,7 +80,7 @@ internal sealed class ConfigurationFormat(string group, Func<EndPoint, string> f
     private static void WriteNumber(ArrayBufferWriter<byte> buffer, ulong number)
     {
         var span = buffer.GetSpan(10);
-        buffer.Advance(Varint.Write(span, number));
+        buffer.Advance(Leb128.Write(span, number));
     }
 
     private static void WriteBytes(ArrayBufferWriter<byte> buffer, byte[] bytes)

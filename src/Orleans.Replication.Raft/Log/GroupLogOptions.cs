@@ -12,7 +12,7 @@ internal interface ILogOwner
     void OnBallot(long term);
 
     /// <summary>On the leader: commits the entries that a majority has on disk.</summary>
-    void Commit(Leadership leadership);
+    void Commit(LeaderTerm leadership);
 
     /// <summary>On the leader: returns the last entry that a voter has acknowledged in a term. For this member itself, returns any higher number. Must not wait.</summary>
     long FlushedIndexOf(string voter, long term);

@@ -71,7 +71,7 @@ internal sealed partial class LeaderPreference(
         }
     }
 
-    private async Task HandOverAsync(Leadership leadership, string to, CancellationToken cancellationToken)
+    private async Task HandOverAsync(LeaderTerm leadership, string to, CancellationToken cancellationToken)
     {
         _better = null;
         try

@@ -83,27 +83,27 @@ internal readonly struct CommandFormat
     {
         var tableLength = Encoding.UTF8.GetByteCount(command.Table);
         var expected = command.ExpectedVersion is { } version ? (ulong)version + 1 : 0;
-        var ticketBytes = command.Ticket.IsEmpty ? 0 : Varint.BytesOf((ulong)command.Ticket.Length) + command.Ticket.Length;
-        var buffer = GC.AllocateUninitializedArray<byte>(FixedBytes + Varint.BytesOf(floor) + ticketBytes
-            + Varint.BytesOf((ulong)tableLength) + tableLength + Varint.BytesOf((ulong)command.Key.Length) + command.Key.Length
-            + Varint.BytesOf(expected) + Varint.BytesOf((ulong)command.Payload.Length) + command.Payload.Length);
+        var ticketBytes = command.Ticket.IsEmpty ? 0 : Leb128.BytesOf((ulong)command.Ticket.Length) + command.Ticket.Length;
+        var buffer = GC.AllocateUninitializedArray<byte>(FixedBytes + Leb128.BytesOf(floor) + ticketBytes
+            + Leb128.BytesOf((ulong)tableLength) + tableLength + Leb128.BytesOf((ulong)command.Key.Length) + command.Key.Length
+            + Leb128.BytesOf(expected) + Leb128.BytesOf((ulong)command.Payload.Length) + command.Payload.Length);
         buffer[0] = (byte)kind;
         BinaryPrimitives.WriteUInt64LittleEndian(buffer.AsSpan(1), session);
         BinaryPrimitives.WriteUInt64LittleEndian(buffer.AsSpan(9), sequence);
         var position = FixedBytes;
-        position += Varint.Write(buffer.AsSpan(position), floor);
-        position += Varint.Write(buffer.AsSpan(position), (ulong)tableLength);
+        position += Leb128.Write(buffer.AsSpan(position), floor);
+        position += Leb128.Write(buffer.AsSpan(position), (ulong)tableLength);
         position += Encoding.UTF8.GetBytes(command.Table, buffer.AsSpan(position));
-        position += Varint.Write(buffer.AsSpan(position), (ulong)command.Key.Length);
+        position += Leb128.Write(buffer.AsSpan(position), (ulong)command.Key.Length);
         command.Key.Span.CopyTo(buffer.AsSpan(position));
         position += command.Key.Length;
-        position += Varint.Write(buffer.AsSpan(position), expected);
-        position += Varint.Write(buffer.AsSpan(position), (ulong)command.Payload.Length);
+        position += Leb128.Write(buffer.AsSpan(position), expected);
+        position += Leb128.Write(buffer.AsSpan(position), (ulong)command.Payload.Length);
         command.Payload.Span.CopyTo(buffer.AsSpan(position));
         if (ticketBytes > 0)
         {
             var ticket = buffer.AsSpan(buffer.Length - ticketBytes);
-            command.Ticket.Span.CopyTo(ticket[Varint.Write(ticket, (ulong)command.Ticket.Length)..]);
+            command.Ticket.Span.CopyTo(ticket[Leb128.Write(ticket, (ulong)command.Ticket.Length)..]);
         }
 
         return buffer;

@@ -8,7 +8,7 @@ namespace Orleans.Replication.Raft.Model;
 /// <summary>A voter that takes part in founding a group.</summary>
 /// <param name="Member">The member's id.</param>
 /// <param name="Folder">The random id of its group folder. A voter that has lost its disk gets a new id.</param>
-internal sealed record Founder(string Member, string Folder);
+internal sealed record FoundingMember(string Member, string Folder);
 
 /// <summary>
 /// The agreement that founds a group. It lists all first voters, each with its folder id. Every founder writes it to disk before its first vote. The agreement also determines the
@@ -16,7 +16,7 @@ internal sealed record Founder(string Member, string Folder);
 /// </summary>
 /// <param name="Founders">The first voters, sorted by id.</param>
 /// <param name="Restored">The incarnation of the restored backup; empty for a group that starts without data.</param>
-internal sealed record Genesis(IReadOnlyList<Founder> Founders, string Restored = "")
+internal sealed record Genesis(IReadOnlyList<FoundingMember> Founders, string Restored = "")
 {
     private const int IncarnationBytes = 8;
 
@@ -30,7 +30,7 @@ internal sealed record Genesis(IReadOnlyList<Founder> Founders, string Restored 
     public static string NewFolderId() => Convert.ToHexStringLower(Platform.Current.RandomBytes(IncarnationBytes));
 
     /// <summary>True when this folder of this member is one of the founders.</summary>
-    public bool Includes(Founder founder) => Founders.Contains(founder);
+    public bool Includes(FoundingMember founder) => Founders.Contains(founder);
 
     public bool Equals(Genesis? other) => other is not null && other.Restored == Restored && other.Founders.SequenceEqual(Founders);
 

@@ -33,15 +33,15 @@ public readonly record struct StateRecord
     /// <param name="version">The <see cref="CommandContext.Index"/> of the command that wrote the record; at least 1.</param>
     public StateRecord(ReadOnlyMemory<byte> value, long version) => (_value, Version) = (value, version);
 
-    internal StateRecord(StoredValue stored) => (_stored, Version) = (stored, RecordFormat.VersionOf(stored));
+    internal StateRecord(StoredValue stored) => (_stored, Version) = (stored, StateRecordFormat.VersionOf(stored));
 
     /// <summary>The record's value, as one immutable buffer. A large value may be stored as a difference to another value; then the first call builds the buffer.</summary>
     public ReadOnlyMemory<byte> Value => _stored is null ? _value
         : _stored.IsBorrowed ? Pieces.First
-        : RecordFormat.Decode(_stored.Whole()).Value;
+        : StateRecordFormat.Decode(_stored.Whole()).Value;
 
     /// <summary>The record's value as a sequence of the buffers in which it is stored. Does not copy.</summary>
-    public ReadOnlySequence<byte> Pieces => _stored is null ? new(_value) : RecordFormat.ValueOf(_stored);
+    public ReadOnlySequence<byte> Pieces => _stored is null ? new(_value) : StateRecordFormat.ValueOf(_stored);
 
     /// <summary>The <see cref="CommandContext.Index"/> of the command that wrote the record; at least 1.</summary>
     public long Version { get; }

@@ -22,7 +22,7 @@ internal ref struct SpanCursor(ReadOnlyMemory<byte> source)
 
     public ulong ReadVarint()
     {
-        var status = Varint.TryRead(_rest.Span, out var value, out var count);
+        var status = Leb128.TryRead(_rest.Span, out var value, out var count);
         if (status != OperationStatus.Done)
         {
             throw new LogFormatException(
@@ -53,7 +53,7 @@ internal ref struct SpanCursor(ReadOnlyMemory<byte> source)
 }
 
 /// <summary>Encodes unsigned integers as LEB128, like protobuf.</summary>
-internal static class Varint
+internal static class Leb128
 {
     public const int MaxBytes = 10;
 

@@ -15,7 +15,7 @@ internal sealed class StoredValue(ReadOnlySequence<byte> bytes)
     /// <summary>The length in bytes.</summary>
     public long Length => bytes.Length;
 
-    /// <summary>True if the value points into a larger buffer, which stays in memory with it (<see cref="RecordFormat.Borrow"/>).</summary>
+    /// <summary>True if the value points into a larger buffer, which stays in memory with it (<see cref="StateRecordFormat.Borrow"/>).</summary>
     public bool IsBorrowed { get; init; }
 
     /// <summary>Creates a value from one buffer.</summary>
@@ -26,7 +26,7 @@ internal sealed class StoredValue(ReadOnlySequence<byte> bytes)
 }
 
 /// <summary>The format of a record on disk: its version as i64, then its value.</summary>
-internal static class RecordFormat
+internal static class StateRecordFormat
 {
     /// <summary>A smaller value is copied faster than it is borrowed.</summary>
     public const int MinBorrowedBytes = 2 << 10;

@@ -8,7 +8,7 @@ namespace Orleans.Replication.Raft.Proposals;
 /// <param name="Bytes">The memory that it needs: its own size, or that of its new values.</param>
 /// <param name="MayBeFollowed">True if the next commands may run before this entry is applied.</param>
 /// <param name="AppendedAt">In ticks of the clock.</param>
-internal sealed record EntryUnderWay(EntryId Id, List<IProposal> Commands, long Bytes, bool MayBeFollowed, long AppendedAt);
+internal sealed record EntryUnderWay(LogEntryId Id, List<IProposal> Commands, long Bytes, bool MayBeFollowed, long AppendedAt);
 
 /// <summary>
 /// Owns the leader's entries that are under way, and decides whether another one may start (SAFETY 25).

@@ -23,7 +23,7 @@ internal sealed class ForwardedProposals
     /// <summary>
     /// The last entry that was offered to the sender. Only the leader's loop writes it, before it settles a command.
     /// </summary>
-    private EntryId _offer;
+    private LogEntryId _offer;
 
     /// <summary>The commands that did not fit into the queue. They are the last ones of the request.</summary>
     private int _unqueued;
@@ -113,7 +113,7 @@ internal sealed class ForwardedProposals
             all.Settle(1);
         }
 
-        public void Offer(Leadership leadership, EntryId entry, IConsensusEngine engine)
+        public void Offer(LeaderTerm leadership, LogEntryId entry, IConsensusEngine engine)
         {
             if (_isEnded || (all._offer != entry && !engine.TryOffer(leadership, entry.Index, all._sender))
                 || Interlocked.Exchange(ref _isEnded, true))

@@ -17,6 +17,6 @@ internal static class OfferRule
     /// <summary>True if a follower may commit one of its entries, because of an offer.</summary>
     /// <param name="entry">The entry, which is on the follower's disk.</param>
     /// <param name="writtenTerm">The highest term that the follower has begun to write.</param>
-    public static bool MayTake(EntryId offer, EntryId entry, long writtenTerm) =>
+    public static bool MayTake(LogEntryId offer, LogEntryId entry, long writtenTerm) =>
         entry.Index <= offer.Index && entry.Term == offer.Term && writtenTerm == offer.Term;
 }

@@ -196,7 +196,7 @@ internal sealed partial class SnapshotTransfers(RaftGroupOptions options, Snapsh
     /// <param name="leadership">The sender. The transfer ends with it.</param>
     /// <param name="minIndex">The log starts after this index. If the current transfer has an older snapshot, a newer one is sent instead.</param>
     /// <param name="installed">Called with the index of the member's new snapshot, from which the log can continue.</param>
-    public void Ensure(Leadership leadership, long minIndex, Action<long> installed)
+    public void Ensure(LeaderTerm leadership, long minIndex, Action<long> installed)
     {
         lock (_gate)
         {
@@ -278,7 +278,7 @@ internal sealed partial class SnapshotTransfers(RaftGroupOptions options, Snapsh
             await channel.DisposeAsync().ConfigureAwait(false);
     }
 
-    private Transfer? Begin(Leadership leadership, long minIndex)
+    private Transfer? Begin(LeaderTerm leadership, long minIndex)
     {
         if (snapshots.Lease(minIndex) is not { } leased)
             return null;
@@ -384,11 +384,11 @@ internal sealed partial class SnapshotTransfers(RaftGroupOptions options, Snapsh
         return response;
     }
 
-    private sealed class Transfer(Leadership leadership, CheckpointSnapshot snapshot) : IDisposable
+    private sealed class Transfer(LeaderTerm leadership, CheckpointSnapshot snapshot) : IDisposable
     {
         private readonly CancellationTokenSource _ended = new();
 
-        public Leadership Leadership => leadership;
+        public LeaderTerm Leadership => leadership;
 
         public CheckpointSnapshot Snapshot => snapshot;
 

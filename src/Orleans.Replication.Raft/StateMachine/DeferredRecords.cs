@@ -33,7 +33,7 @@ internal sealed class DeferredRecords(StateStore store)
     {
         var parts = _records.GetValueOrDefault(key)?.Parts ?? [new Part(null, 0, before)];
         _records[key] = new Record(
-            RecordFormat.VersionOf(after),
+            StateRecordFormat.VersionOf(after),
             [
                 .. Slice(parts, 0, (int)difference.Start),
                 new Part(difference.Bytes, 0, difference.Bytes.Length),
@@ -47,8 +47,8 @@ internal sealed class DeferredRecords(StateStore store)
     {
         if (_records.Count == 0 || !_records.TryGetValue(key, out var record))
             return null;
-        var stored = store.Get(key) is { } found ? RecordFormat.ValueOf(found) : default;
-        var encoded = RecordFormat.Allocate(record.Version, record.Parts.Sum(part => part.Length), out var rest);
+        var stored = store.Get(key) is { } found ? StateRecordFormat.ValueOf(found) : default;
+        var encoded = StateRecordFormat.Allocate(record.Version, record.Parts.Sum(part => part.Length), out var rest);
         foreach (var (added, start, length) in record.Parts)
         {
             (added is { } bytes ? new ReadOnlySequence<byte>(bytes) : stored).Slice(start, length).CopyTo(rest);

@@ -63,7 +63,7 @@ internal sealed class PinnedState : IDisposable
         var prefix = StateKeys.Table(table);
         var (fullFirst, fullEnd) = TableReader.FullRange(prefix, first, end);
         foreach (var (key, value) in _database.ScanBackwards(fullFirst, fullEnd, Current))
-            yield return new(key.AsMemory(prefix.Length), RecordFormat.Decode(value));
+            yield return new(key.AsMemory(prefix.Length), StateRecordFormat.Decode(value));
     }
 
     public void Dispose()
@@ -79,7 +79,7 @@ internal sealed class PinnedState : IDisposable
         public bool TryGet(ReadOnlySpan<byte> key, out StateRecord record)
         {
             var encoded = pin._database.Get([.. table, .. key], pin.Current);
-            record = encoded is null ? default : RecordFormat.Decode(encoded);
+            record = encoded is null ? default : StateRecordFormat.Decode(encoded);
             return encoded is not null;
         }
 

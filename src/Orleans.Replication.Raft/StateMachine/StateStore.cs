@@ -269,7 +269,7 @@ internal sealed class StateStore : IDisposable
     /// <param name="records">The number of records that this one stands for.</param>
     public void NoteCleared(byte[] key, long version, int records)
     {
-        if (IsFlushed(version) && Get(key) is { } stored && RecordFormat.VersionOf(stored) == version)
+        if (IsFlushed(version) && Get(key) is { } stored && StateRecordFormat.VersionOf(stored) == version)
             Interlocked.Add(ref _clearedBytes, records * (key.Length + stored.Length));
     }
 
@@ -532,7 +532,7 @@ internal readonly record struct AppliedPosition(long Index, long Term, long Comm
     public const int EncodedBytes = 1 + (6 * sizeof(long));
 
     /// <summary>The last entry that contains commands. The leader runs the next commands on the state after this entry.</summary>
-    public EntryId LastCommands { get; init; }
+    public LogEntryId LastCommands { get; init; }
 
     public void Encode(Span<byte> destination)
     {
@@ -563,7 +563,7 @@ internal readonly record struct AppliedPosition(long Index, long Term, long Comm
             BinaryPrimitives.ReadInt64LittleEndian(source[17..]),
             new DateTimeOffset(BinaryPrimitives.ReadInt64LittleEndian(source[25..]), TimeSpan.Zero))
         {
-            LastCommands = new EntryId(BinaryPrimitives.ReadInt64LittleEndian(source[33..]), BinaryPrimitives.ReadInt64LittleEndian(source[41..])),
+            LastCommands = new LogEntryId(BinaryPrimitives.ReadInt64LittleEndian(source[33..]), BinaryPrimitives.ReadInt64LittleEndian(source[41..])),
         };
     }
 }

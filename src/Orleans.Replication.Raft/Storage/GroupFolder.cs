@@ -96,7 +96,7 @@ internal sealed class GroupFolder : IDisposable
 
                 // A single voter founds the group alone.
                 var isReplaced = Quarantine.ReadReason(path) is not null;
-                var self = new Founder(node.Local.Id, Genesis.NewFolderId());
+                var self = new FoundingMember(node.Local.Id, Genesis.NewFolderId());
                 var genesis = voters is [var only] && only == self.Member && !isReplaced ? new Genesis([self]) : null;
                 members = new MembersFile(MembersFile.FormatVersion, node.ClusterId, group.Name, self.Member, voters, Admitted: genesis is not null, Addresses: addresses)
                 {
@@ -115,7 +115,7 @@ internal sealed class GroupFolder : IDisposable
             RequireSame(path, "group", members.Group, group.Name);
             RequireSame(path, "member", members.Member, node.Local.Id);
 
-            if (group.Genesis is { } decided && members.IsNew && decided.Includes(new Founder(members.Member, members.Folder))
+            if (group.Genesis is { } decided && members.IsNew && decided.Includes(new FoundingMember(members.Member, members.Folder))
                 && voters.SequenceEqual(decided.Founders.Select(founder => founder.Member)))
             {
                 members = members with { Voters = voters, Addresses = addresses, Genesis = decided, Incarnation = decided.Incarnation, Admitted = true };
@@ -197,7 +197,7 @@ internal sealed class GroupFolder : IDisposable
     }
 
     /// <summary>Creates a group's folder with an agreed id (<see cref="RaftGroupOptions.Genesis"/>), unless it exists.</summary>
-    public static void Create(string dataDirectory, string cluster, string group, Founder self)
+    public static void Create(string dataDirectory, string cluster, string group, FoundingMember self)
     {
         var path = PathOf(dataDirectory, group);
         PrivateFile.CreateFolder(path);
@@ -345,12 +345,12 @@ internal sealed class GroupFolder : IDisposable
     }
 
     /// <summary>Returns this member's folder for a group if the member has never taken part in it. Null if the member has taken part, or has no readable folder.</summary>
-    public static Founder? FindFounder(string dataDirectory, string group)
+    public static FoundingMember? FindFounder(string dataDirectory, string group)
     {
         try
         {
             return MembersFile.Read(MembersPath(PathOf(dataDirectory, group))) is { } members && members.IsNew
-                ? new Founder(members.Member, members.Folder)
+                ? new FoundingMember(members.Member, members.Folder)
                 : null;
         }
         catch (RaftStorageException)

@@ -60,7 +60,7 @@ internal sealed partial class DiskWatch(
     /// Appends an entry without commands. The log before a snapshot is deleted only when another entry is written, and a new snapshot needs a later entry than the old one. While
     /// writes are refused, there may be no other entry.
     /// </summary>
-    private void AppendNothing(Leadership leadership)
+    private void AppendNothing(LeaderTerm leadership)
     {
         var (entry, position) = (new ArrayBufferWriter<byte>(), state.Position);
         EntryFormat.WriteHeader(entry, Encoding.UTF8.GetBytes(options.Name), new EntryHeader(position.Time, position.LastCommands));

@@ -17,7 +17,7 @@ internal sealed class GroupClock(IConsensusEngine engine, TimeProvider monotonic
 
     /// <summary>Returns the timestamp of the next entry. Not thread-safe.</summary>
     /// <param name="last">The group's time after the previous entry.</param>
-    public DateTimeOffset Next(Leadership leadership, DateTimeOffset last)
+    public DateTimeOffset Next(LeaderTerm leadership, DateTimeOffset last)
     {
         var (term, at) = (leadership.Term, monotonic.GetTimestamp());
         TimeSpan? elapsed = _last.Term == term && _last.Time == last ? monotonic.GetElapsedTime(_last.At, at) : null;

@@ -23,7 +23,7 @@ internal sealed class MessageStream(IDuplexPipe pipe, int maxMessageBytes)
         var size = message.CalculateSize();
         if (size > maxMessageBytes)
             throw new ProtocolViolationException($"A message of {size} bytes cannot be sent. The limit is {maxMessageBytes} bytes.");
-        pipe.Output.Advance(Varint.Write(pipe.Output.GetSpan(MaxVarintBytes), (ulong)size));
+        pipe.Output.Advance(Leb128.Write(pipe.Output.GetSpan(MaxVarintBytes), (ulong)size));
         message.WriteTo(pipe.Output);
         return size;
     }
@@ -85,7 +85,7 @@ internal sealed class MessageStream(IDuplexPipe pipe, int maxMessageBytes)
         frame = default;
         Span<byte> prefix = stackalloc byte[(int)Math.Min(buffer.Length, MaxVarintBytes)];
         buffer.Slice(0, prefix.Length).CopyTo(prefix);
-        if (Varint.TryRead(prefix, out var length, out var count) != OperationStatus.Done)
+        if (Leb128.TryRead(prefix, out var length, out var count) != OperationStatus.Done)
         {
             if (prefix.Length == MaxVarintBytes)
                 throw new ProtocolViolationException("The length of a message is not a valid 32-bit varint.");

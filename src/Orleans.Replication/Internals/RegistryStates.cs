@@ -6,7 +6,7 @@ using Orleans.Streams;
 namespace Orleans.Replication.Internals;
 
 /// <summary>An agent that has registered for a stream, so that it is told about new subscriptions.</summary>
-internal readonly record struct Registration(GrainId Agent, QualifiedStreamId Stream);
+internal readonly record struct AgentRegistration(GrainId Agent, QualifiedStreamId Stream);
 
 /// <summary>
 /// Reads the state of a registry, which is Orleans' grain with the subscriptions of one stream. Use it only if
@@ -26,10 +26,10 @@ internal sealed class RegistryStates(InternalParts parts)
     public Type StateType => parts.Find(Subscriptions)!.DeclaringType!;
 
     /// <summary>Returns the registrations of a state that has nothing else; null if it has a subscription.</summary>
-    public Registration[]? FindRegistrationsOnly(object state) =>
+    public AgentRegistration[]? FindRegistrationsOnly(object state) =>
         parts.Find(Subscriptions)!.GetValue(state) is IEnumerable subscriptions && !subscriptions.Cast<object>().Any()
         && parts.Find(Registrations)!.GetValue(state) is IEnumerable registrations
-            ? [.. registrations.Cast<object>().Select(one => new Registration(
+            ? [.. registrations.Cast<object>().Select(one => new AgentRegistration(
                 (GrainId)parts.Find(Agent)!.GetValue(one)!, (QualifiedStreamId)parts.Find(Stream)!.GetValue(one)!))]
             : null;
 

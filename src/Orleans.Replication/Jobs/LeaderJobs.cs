@@ -150,13 +150,13 @@ internal sealed class LeaderJobs(
     /// <summary>The jobs of one source in one group, during one leadership.</summary>
     private sealed class Term
     {
-        public Term(RaftGroup group, Leadership leadership, CancellationToken stopping)
+        public Term(RaftGroup group, LeaderTerm leadership, CancellationToken stopping)
         {
             (Leadership, Ending) = (leadership, CancellationTokenSource.CreateLinkedTokenSource(leadership.Ended, stopping));
             Led = new(group, leadership, Ending.Token);
         }
 
-        public Leadership Leadership { get; }
+        public LeaderTerm Leadership { get; }
 
         public CancellationTokenSource Ending { get; }
 

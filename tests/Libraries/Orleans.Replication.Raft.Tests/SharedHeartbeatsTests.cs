@@ -72,7 +72,7 @@ public sealed class SharedHeartbeatsTests : IAsyncDisposable
         await using var peer = new ScriptedVoter(_network, "peer", _ => new() { Result = 1, PromiseTicks = 1 });
         var lease = new LeaderLease(new() { Voters = [], Tables = [] }, "me", LeaseClock.Of(TimeProvider.System));
         var voters = Leases.LeaderLeaseTests.Voters("me", "peer");
-        var leadership = new Leadership(term: 1, firstIndex: 1);
+        var leadership = new LeaderTerm(term: 1, firstIndex: 1);
         _heartbeats.Add(Member("group", TimeSpan.FromMilliseconds(600), lease.Add("peer")));
         await Eventually.TrueAsync("a confirmation", () => lease.SinceConfirmed(leadership, voters) is not null);
         peer.Become(_ => new() { RefusedGroups = { "group" } });

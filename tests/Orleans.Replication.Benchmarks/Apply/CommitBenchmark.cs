@@ -59,7 +59,7 @@ public class CommitBenchmark
         var batch = new StateBatch();
         for (var i = 0; i < Commands; i++)
         {
-            batch.Set([.. StateKeys.Table("kv"), .. BitConverter.GetBytes((_index + i) % 10_000)], RecordFormat.Encode(1, _value));
+            batch.Set([.. StateKeys.Table("kv"), .. BitConverter.GetBytes((_index + i) % 10_000)], StateRecordFormat.Encode(1, _value));
             batch.Set(StateKeys.Result(1, (ulong)i), new byte[10]);
             batch.Set(StateKeys.Session(1), new byte[24]);
             batch.Accept();

@@ -31,7 +31,7 @@ internal sealed class BackupService(ILocalReplicas host, IServedShards shards, [
     {
         if (!host.GetGroup(ReplicationGroups.Default).IsMember(call.Peer))
             throw new RpcException(FailureKind.NotAllowed, "Only a member of the group 'default' may take a backup of the cluster.");
-        var messages = new MessageStream(call.Stream.Transport);
+        var messages = new RpcStream(call.Stream.Transport);
         var source = new LocalBackupSource(host, shards, time);
         await using var releasing = source.ConfigureAwait(false);
         var chunks = new ChunkStream(response => SendAsync(new() { HasMore = true, Chunk = response.Chunk }));
@@ -52,7 +52,7 @@ internal sealed class BackupService(ILocalReplicas host, IServedShards shards, [
         {
             try
             {
-                if (!await messages.WriteAsync(MessageStream.Frame(answer), cancellationToken).ConfigureAwait(false))
+                if (!await messages.WriteAsync(RpcStream.Frame(answer), cancellationToken).ConfigureAwait(false))
                     throw new OperationCanceledException("The caller has gone.");
             }
             catch (IOException error)
@@ -81,7 +81,7 @@ internal sealed class RemoteBackupSource(string silo, ConnectionContext stream, 
 {
     private static readonly TimeSpan MaxSilence = TimeSpan.FromSeconds(20);
 
-    private readonly MessageStream _messages = new(stream.Transport);
+    private readonly RpcStream _messages = new(stream.Transport);
 
     public string Silo => silo;
 
@@ -132,7 +132,7 @@ internal sealed class RemoteBackupSource(string silo, ConnectionContext stream, 
         try
         {
             if (step is not null)
-                await _messages.WriteAsync(MessageStream.Frame(step), either.Token).ConfigureAwait(false);
+                await _messages.WriteAsync(RpcStream.Frame(step), either.Token).ConfigureAwait(false);
             return await _messages.ReadAsync<BackupAnswer>(BackupAnswer.MaxBytes, either.Token).ConfigureAwait(false)
                 ?? throw new EndOfStreamException("It has ended the stream.");
         }

@@ -50,7 +50,7 @@ internal sealed class NewDisk(string dataDirectory, string peer)
         DurableFile.SyncFolder(dataDirectory);
     }
 
-    private static Raft.Model.Founder FounderOf(string disk, string group) =>
+    private static Raft.Model.FoundingMember FounderOf(string disk, string group) =>
         new(PeerOf(disk), Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes($"{disk}/{group}")), 0, FolderIdBytes));
 
     private string? Read() => File.Exists(FilePath) && File.ReadAllText(FilePath) is var disk && PeerOf(disk) == peer ? disk : null;

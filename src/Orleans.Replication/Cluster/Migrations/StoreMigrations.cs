@@ -115,7 +115,8 @@ internal sealed class StoreMigrations(IServiceProvider services, DataRoutes rout
         if (mark is null || !(isRun || (acceptConflicts
             ? HasFindings(await ReadAsync(mark, cancellationToken).ConfigureAwait(false))
             : services.GetService<IRowReviews>()?.Start(mark) == true)))
-            throw new ArgumentException($"No silo runs a move named '{MigrationPass.Printable(name)}'. 'stores' lists the moves. Nothing was changed.");
+            throw new ArgumentException(
+                $"No silo runs a move named '{MigrationPass.Printable(name)}'. 'stores' lists the moves. Nothing was changed.");
         await MigrationTable.ChangeAsync(routes, name, Request, cancellationToken).ConfigureAwait(false);
 
         bool HasFindings(StoreProgress progress) => progress.Listed.Count + progress.OpenBypasses(silos.All).Count > 0;

@@ -114,7 +114,7 @@ internal sealed class ShardTable() : ProviderTable<ShardMap>(TableName)
             for (var j = 0; j < members.Length; j++)
                 members[j] = silos[reader.UInt32()];
             var leader = reader.Byte();
-            var founders = new Founder[reader.Count()];
+            var founders = new FoundingMember[reader.Count()];
             for (var j = 0; j < founders.Length; j++)
                 founders[j] = new(silos[reader.UInt32()], reader.Text());
             shards[i] = new([.. members], leader == 0 ? string.Empty : members[leader - 1], founders.Length == 0 ? null : new Genesis(founders, reader.Text()));

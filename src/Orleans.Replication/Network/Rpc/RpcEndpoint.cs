@@ -51,7 +51,7 @@ internal sealed class RpcEndpoint<TRequest, TResponse>(RpcService<TRequest, TRes
             return;
         }
 
-        var messages = new MessageStream(stream.Transport);
+        var messages = new RpcStream(stream.Transport);
         _unauthenticated.Add(stream);
         try
         {
@@ -81,7 +81,7 @@ internal sealed class RpcEndpoint<TRequest, TResponse>(RpcService<TRequest, TRes
     }
 
     /// <returns>The last response, or the failure; null if the service has sent all responses itself.</returns>
-    private async ValueTask<TResponse?> AnswerAsync(string peer, ConnectionContext stream, MessageStream messages)
+    private async ValueTask<TResponse?> AnswerAsync(string peer, ConnectionContext stream, RpcStream messages)
     {
         var gone = stream.ConnectionClosed;
         RpcCall<TResponse>? call = null;
@@ -160,11 +160,11 @@ internal sealed class RpcEndpoint<TRequest, TResponse>(RpcService<TRequest, TRes
     private IDisposable Hold(long bytes) =>
         _budget.TryTake(bytes) ?? throw new RpcException(FailureKind.Busy, "The silo holds too many bytes of requests and answers at this moment. Retry later.");
 
-    private async ValueTask SendAsync(ConnectionContext stream, MessageStream messages, TResponse response)
+    private async ValueTask SendAsync(ConnectionContext stream, RpcStream messages, TResponse response)
     {
         try
         {
-            var sending = messages.WriteAsync(MessageStream.Frame(response), stream.ConnectionClosed);
+            var sending = messages.WriteAsync(RpcStream.Frame(response), stream.ConnectionClosed);
             await WithinAsync(stream, messages, TransferTimeout, sending).ConfigureAwait(false);
         }
         catch (IOException error)
@@ -177,7 +177,7 @@ internal sealed class RpcEndpoint<TRequest, TResponse>(RpcService<TRequest, TRes
     /// Waits for a transfer, with a time limit. After the limit, the stream is reset, which ends the transfer. The limit starts
     /// again whenever <paramref name="messages"/> makes progress.
     /// </summary>
-    private async ValueTask<T> WithinAsync<T>(ConnectionContext stream, MessageStream? messages, TimeSpan limit, ValueTask<T> transfer)
+    private async ValueTask<T> WithinAsync<T>(ConnectionContext stream, RpcStream? messages, TimeSpan limit, ValueTask<T> transfer)
     {
         using var timer = host.Time.CreateTimer(static stream => ((ConnectionContext)stream!).Abort(), stream, limit, Timeout.InfiniteTimeSpan);
         messages?.Progressed = () => timer.Change(limit, Timeout.InfiniteTimeSpan);

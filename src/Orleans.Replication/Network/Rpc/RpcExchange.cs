@@ -37,7 +37,7 @@ internal sealed class RpcExchange<TResponse>(
     where TResponse : class, IRpcResponse<TResponse>, new()
 {
     private ConnectionContext _stream = stream;
-    private MessageStream _messages = new(stream.Transport);
+    private RpcStream _messages = new(stream.Transport);
     private bool _staysOpen;
 
     /// <summary>The protocol id of the service.</summary>
@@ -49,7 +49,7 @@ internal sealed class RpcExchange<TResponse>(
     /// <summary>False while it is certain that the silo has not received the request.</summary>
     public bool MayBeReceived { get; private set; }
 
-    /// <inheritdoc cref="MessageStream.Progressed"/>
+    /// <inheritdoc cref="RpcStream.Progressed"/>
     public Action? Progressed { set => _messages.Progressed = value; }
 
     /// <summary>Sends a request, and then uses its stream for something else.</summary>
@@ -112,7 +112,7 @@ internal sealed class RpcExchange<TResponse>(
         hello.Token = RpcToken.Prove(secret, self, peer);
         MayBeReceived = true;
         using var answered = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        var sending = SendAsync(MessageStream.Frame(hello, request), answered.Token);
+        var sending = SendAsync(RpcStream.Frame(hello, request), answered.Token);
         try
         {
             return await NextAsync(cancellationToken).ConfigureAwait(false);

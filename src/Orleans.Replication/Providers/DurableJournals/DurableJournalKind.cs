@@ -52,7 +52,7 @@ internal sealed class DurableJournalKind()
 
     public override string? PartName(in ScannedRecord head, ReadOnlySpan<byte> key)
     {
-        var (first, end, _, _, _) = JournalHeader.Decode(head.Value);
+        var (first, end, _, _, _) = DurableJournalHeader.Decode(head.Value);
         return key.Length == head.Key.Length ? Properties
             : PartNumbers.Of(key) is var place && place >= first && place < end ? PartNumbers.Format(place) : null;
     }
@@ -63,11 +63,11 @@ internal sealed class DurableJournalKind()
     public override int ValueStart(string? part, ReadOnlyMemory<byte> record) => -1;
 
     public override long SizeOf(in ScannedRecord head) => head.Length
-        + (!head.Value.IsEmpty && JournalHeader.Decode(head.Value) is var header ? header.BaseBytes + header.AppendedBytes : 0);
+        + (!head.Value.IsEmpty && DurableJournalHeader.Decode(head.Value) is var header ? header.BaseBytes + header.AppendedBytes : 0);
 
     public override void RequireWhole(byte[] head, RecordLine line, in PartKeys parts)
     {
-        var (first, end, _, _, _) = JournalHeader.Decode(line.Bytes ?? default);
+        var (first, end, _, _, _) = DurableJournalHeader.Decode(line.Bytes ?? default);
         var (count, lowest) = parts.First.One?.Length == head.Length
             ? (parts.Count - 1, parts.First.Two)
             : (parts.Count, parts.First.One);

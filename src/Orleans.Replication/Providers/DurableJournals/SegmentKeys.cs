@@ -64,17 +64,17 @@ internal static class SegmentKeys
 /// <param name="BaseBytes">The size of the last snapshot that replaced the journal; 0 without a snapshot.</param>
 /// <param name="AppendedBytes">The number of bytes that were appended after the snapshot.</param>
 /// <param name="Format">The key of the format of the last segment; empty without segments.</param>
-internal sealed record JournalHeader(long First, long End, long BaseBytes, long AppendedBytes, string Format)
+internal sealed record DurableJournalHeader(long First, long End, long BaseBytes, long AppendedBytes, string Format)
 {
     /// <summary>The header of a journal without segments.</summary>
-    public static JournalHeader Empty { get; } = new(0, 0, 0, 0, string.Empty);
+    public static DurableJournalHeader Empty { get; } = new(0, 0, 0, 0, string.Empty);
 
     /// <summary>Encodes the record.</summary>
     public byte[] Encode() => FieldWriter.Record().Int64(First).Int64(End).Int64(BaseBytes).Int64(AppendedBytes).Text(Format).ToArray();
 
     /// <summary>Decodes the record.</summary>
     /// <exception cref="UnreadableStateException">The record has another format.</exception>
-    public static JournalHeader Decode(ReadOnlyMemory<byte> record)
+    public static DurableJournalHeader Decode(ReadOnlyMemory<byte> record)
     {
         var reader = FieldReader.Record(record);
         return new(reader.Int64(), reader.Int64(), reader.Int64(), reader.Int64(), reader.Text());

@@ -13,12 +13,12 @@ namespace Orleans.Replication.Simulator;
 /// </summary>
 internal static class LeadershipBreaks
 {
-    private static readonly ConditionalWeakTable<Leadership, GroupLog> Outlived = [];
+    private static readonly ConditionalWeakTable<LeaderTerm, GroupLog> Outlived = [];
 
     private static readonly Break TakesNextTerm = new(
         "it takes its successor's term", typeof(GroupLog), "StepDownBefore", nameof(Outlive))
     {
-        With = new("", typeof(Leadership), nameof(Leadership.Term), nameof(CurrentTerm))
+        With = new("", typeof(LeaderTerm), nameof(LeaderTerm.Term), nameof(CurrentTerm))
         {
             With = new("", typeof(DotNextCluster), nameof(DotNextCluster.LeaderIn), nameof(AnyLeader)),
         },
@@ -59,7 +59,7 @@ internal static class LeadershipBreaks
         return false;
     }
 
-    private static bool CurrentTerm(Leadership __instance, ref long __result) =>
+    private static bool CurrentTerm(LeaderTerm __instance, ref long __result) =>
         __instance.HasEnded || !Outlived.TryGetValue(__instance, out var log) || Return(log.Term, out __result);
 
     private static bool AnyLeader(DotNextCluster __instance, out string? __result) =>
@@ -69,6 +69,6 @@ internal static class LeadershipBreaks
 
     private static void GatherAnyway(CommandEvaluator? ____evaluator, out bool leads) => leads = ____evaluator is not null;
 
-    private static void TakeCurrent(GroupLog ____log, ref Leadership leadership) =>
+    private static void TakeCurrent(GroupLog ____log, ref LeaderTerm leadership) =>
         leadership = ____log.Leadership ?? leadership;
 }

@@ -107,11 +107,11 @@ internal static class PipelineBreaks
 
     private static void AllCommitted(out long committed) => committed = long.MaxValue;
 
-    private static void OfferAll(ref EntryId entry) => entry = new(long.MaxValue, entry.Term);
+    private static void OfferAll(ref LogEntryId entry) => entry = new(long.MaxValue, entry.Term);
 
-    private static void IgnoreEntryTerm(EntryId offer, ref EntryId entry) => entry = new(entry.Index, offer.Term);
+    private static void IgnoreEntryTerm(LogEntryId offer, ref LogEntryId entry) => entry = new(entry.Index, offer.Term);
 
-    private static void IgnoreWrittenTerm(EntryId offer, out long writtenTerm) => writtenTerm = offer.Term;
+    private static void IgnoreWrittenTerm(LogEntryId offer, out long writtenTerm) => writtenTerm = offer.Term;
 
     private static void LearnAnyOffer(GroupResponse answer, GroupLog ____log) =>
         ____log.LearnOffer(new(answer.OfferedIndex, answer.OfferedTerm));
@@ -124,7 +124,7 @@ internal static class PipelineBreaks
     }
 
     private static bool KeepEvaluator(
-        ProposalRounds __instance, CommandEvaluator? ____evaluator, ref Leadership? ____leadership,
+        ProposalRounds __instance, CommandEvaluator? ____evaluator, ref LeaderTerm? ____leadership,
         out ValueTask<bool> __result)
     {
         ____leadership = Traverse.Create(__instance).Field<IConsensusEngine>("<engine>P").Value.Leadership;

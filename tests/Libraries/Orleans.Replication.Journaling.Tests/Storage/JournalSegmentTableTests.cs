@@ -14,11 +14,11 @@ public sealed class JournalSegmentTableTests
 
     private static readonly Command[] Good =
     [
-        Command(new JournalCommand.Write(Replaces: false, "json", new(new byte[] { 1, 2, 3 }))),
-        Command(new JournalCommand.Write(Replaces: true, "json", new(new byte[] { 4 }))),
-        Command(new JournalCommand.Delete()),
-        Command(new JournalCommand.Create(new Dictionary<string, string> { ["a"] = "b" })),
-        Command(new JournalCommand.Update(0, new Dictionary<string, string> { ["a"] = "c", ["я"] = "" }, ["b"])),
+        Command(new SegmentCommand.Write(Replaces: false, "json", new(new byte[] { 1, 2, 3 }))),
+        Command(new SegmentCommand.Write(Replaces: true, "json", new(new byte[] { 4 }))),
+        Command(new SegmentCommand.Delete()),
+        Command(new SegmentCommand.Create(new Dictionary<string, string> { ["a"] = "b" })),
+        Command(new SegmentCommand.Update(0, new Dictionary<string, string> { ["a"] = "c", ["я"] = "" }, ["b"])),
     ];
 
     [Fact]
@@ -52,7 +52,7 @@ public sealed class JournalSegmentTableTests
         },
         iter: 2_000);
 
-    private static Command Command(JournalCommand change) => new(SegmentKeys.TableName, Key, change.Encode());
+    private static Command Command(SegmentCommand change) => new(SegmentKeys.TableName, Key, change.Encode());
 
     private static bool TryRun(TableModel model, Command command)
     {

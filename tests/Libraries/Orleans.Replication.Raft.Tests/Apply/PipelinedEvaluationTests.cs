@@ -82,7 +82,7 @@ public sealed class PipelinedEvaluationTests
             _evaluator.Begin(DateTimeOffset.UnixEpoch.AddSeconds(++_index - (_index % 3 * 2)));
             foreach (var command in commands)
                 _evaluator.Run(CommandFormat.Decode(command));
-            var entry = _evaluator.TakeEntry(keeps ? new EntryId(_index, 1) : null);
+            var entry = _evaluator.TakeEntry(keeps ? new LogEntryId(_index, 1) : null);
             UnderWay.Enqueue((_index, entry));
             return entry;
         }

@@ -52,5 +52,5 @@ public sealed class RaftLayerTests
 
     [Fact]
     public void Only_the_log_creates_and_revokes_a_leadership() => AssertOnly(
-        Layers.CallersOf("Leadership..ctor", "Leadership.Revoke"), "GroupLog");
+        Layers.CallersOf("LeaderTerm..ctor", "LeaderTerm.Revoke"), "GroupLog");
 }

@@ -24,7 +24,7 @@ public sealed class EarlyMergeTests : IDisposable
         {
             var batch = new StateBatch();
             for (var key = 0; key < 256; key++)
-                batch.Set([.. Table, (byte)key, (byte)file], RecordFormat.Encode(file, RandomNumberGenerator.GetBytes(200)));
+                batch.Set([.. Table, (byte)key, (byte)file], StateRecordFormat.Encode(file, RandomNumberGenerator.GetBytes(200)));
             state.Commit(batch, new AppliedPosition(file, 1, file, default));
             state.Acquire().Release();
             database.Flush();

@@ -19,7 +19,7 @@ internal sealed class WhimsicalTable(Func<StateStore?> state, Func<byte?> whim) 
         if (state() is not { } damaged || damaged.Get(key) is null || whim() is not { } value)
             return;
         var batch = new StateBatch();
-        batch.Set(key, RecordFormat.Encode(lastCommand, [value]));
+        batch.Set(key, StateRecordFormat.Encode(lastCommand, [value]));
         damaged.Commit(batch, damaged.Position);
     }
 }

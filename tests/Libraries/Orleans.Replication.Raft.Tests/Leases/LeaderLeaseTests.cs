@@ -13,7 +13,7 @@ public sealed class LeaderLeaseTests
     private static readonly GroupConfiguration Three = Voters("me", "b", "c");
 
     private readonly FakeTimeProvider _clock = new();
-    private readonly Leadership _leadership = new(Term, firstIndex: 1);
+    private readonly LeaderTerm _leadership = new(Term, firstIndex: 1);
     private readonly LeaderLease _lease;
     private readonly LeaderLease.Voter _voter;
 

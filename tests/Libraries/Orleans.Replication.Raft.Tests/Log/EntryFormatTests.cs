@@ -13,7 +13,7 @@ public sealed class EntryFormatTests
     public void An_entry_can_be_encoded_and_decoded() =>
         Gen.Select(Gen.Char['a', 'z'].Array[1, 64], Gen.Long[DateTime.MinValue.Ticks, DateTime.MaxValue.Ticks], ManyBytes).Sample((name, ticks, records) =>
         {
-            var header = new EntryHeader(new DateTimeOffset(ticks, TimeSpan.Zero), new EntryId(ticks, records.Length));
+            var header = new EntryHeader(new DateTimeOffset(ticks, TimeSpan.Zero), new LogEntryId(ticks, records.Length));
             var cursor = new SpanCursor(Entry(new string(name), header, records));
             if (EntryFormat.ReadHeader(ref cursor, System.Text.Encoding.UTF8.GetBytes(name)) != header)
                 return false;
@@ -64,7 +64,7 @@ public sealed class EntryFormatTests
         for (var i = 0; i < records.Length; i++)
         {
             EffectFormat.WriteResult(entry, 7, (ulong)i, [0, 0, 0, 0, 0, 0, 0, 0, 0], "kv"u8, records[i], changes: 1);
-            EffectFormat.WriteChange(entry, records[i], before: null, RecordFormat.Encode(1, records[i]));
+            EffectFormat.WriteChange(entry, records[i], before: null, StateRecordFormat.Encode(1, records[i]));
         }
 
         EffectFormat.WriteSessions(entry, []);

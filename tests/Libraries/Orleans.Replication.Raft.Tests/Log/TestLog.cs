@@ -17,7 +17,7 @@ internal sealed class TestLog : IAsyncDisposable
     private readonly NodeLog _node;
     private readonly GroupLog _log;
     private readonly Nowhere _state;
-    private readonly Dictionary<long, Leadership> _leaderships = [];
+    private readonly Dictionary<long, LeaderTerm> _leaderships = [];
 
     private TestLog(string folder, FaultyDisk disk, NodeLog node, GroupLog log, TestOwner owner, Nowhere state) =>
         (Folder, Disk, _node, _log, Owner, _state) = (folder, disk, node, log, owner, state);
@@ -106,7 +106,7 @@ internal sealed class TestLog : IAsyncDisposable
     /// Returns the leadership of a term, also after its end. For a term that was not led, the log does not know the
     /// result.
     /// </summary>
-    public Leadership LeadershipIn(long term) => _log.Leadership is { } current && current.Term == term
+    public LeaderTerm LeadershipIn(long term) => _log.Leadership is { } current && current.Term == term
         ? current
         : _leaderships.GetValueOrDefault(term) ?? new(term, firstIndex: 0);
 

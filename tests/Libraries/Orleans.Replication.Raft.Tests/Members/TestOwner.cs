@@ -21,7 +21,7 @@ internal sealed class TestOwner : ILogOwner, ICandidate, ILeader
 
     public Heartbeat? NextSharedHeartbeat() => SharedHeartbeat;
 
-    public ValueTask QuiesceAsync(Leadership leadership, CancellationToken cancellationToken) => default;
+    public ValueTask QuiesceAsync(LeaderTerm leadership, CancellationToken cancellationToken) => default;
 
     public void ProbeLinks()
     {
@@ -65,7 +65,7 @@ internal sealed class TestOwner : ILogOwner, ICandidate, ILeader
     {
     }
 
-    public void Commit(Leadership leadership)
+    public void Commit(LeaderTerm leadership)
     {
     }
 
@@ -78,7 +78,7 @@ internal sealed class TestOwner : ILogOwner, ICandidate, ILeader
     {
     }
 
-    bool ILeader.MayLead(Leadership leadership) => MayLead;
+    bool ILeader.MayLead(LeaderTerm leadership) => MayLead;
 
     bool ILogOwner.IsElected(long term, GroupConfiguration configuration) => IsElected(term, configuration);
 }

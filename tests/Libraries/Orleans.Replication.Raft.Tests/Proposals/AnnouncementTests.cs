@@ -111,7 +111,7 @@ public sealed class AnnouncementTests : IAsyncDisposable
     [SuppressMessage("Performance", "CA1852", Justification = "The proxy derives from it.")]
     private class Engine : DispatchProxy
     {
-        private readonly Leadership _leadership = new(term: 1, firstIndex: 0);
+        private readonly LeaderTerm _leadership = new(term: 1, firstIndex: 0);
         private int _rounds;
         private int _appended;
 
@@ -124,7 +124,7 @@ public sealed class AnnouncementTests : IAsyncDisposable
             switch (targetMethod!.Name)
             {
                 case nameof(IConsensusEngine.Append):
-                    return new EntryId(Interlocked.Increment(ref _appended), 1);
+                    return new LogEntryId(Interlocked.Increment(ref _appended), 1);
                 case "get_" + nameof(IConsensusEngine.Overlap):
                     return default(Overlap);
                 case "get_" + nameof(IConsensusEngine.FlushTime):

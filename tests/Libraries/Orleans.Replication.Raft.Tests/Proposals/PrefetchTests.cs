@@ -20,7 +20,7 @@ public sealed class PrefetchTests : IDisposable
     {
         var batch = new StateBatch();
         for (var key = 0; key < Records; key++)
-            batch.Set(KeyOf(key), RecordFormat.Encode(1, [(byte)(key + 1), .. RandomNumberGenerator.GetBytes(5000)]));
+            batch.Set(KeyOf(key), StateRecordFormat.Encode(1, [(byte)(key + 1), .. RandomNumberGenerator.GetBytes(5000)]));
         Store.Commit(batch, new AppliedPosition(1, 1, 1, default));
         _state.Reopen();
         _queue = new(new([new LinkTable()], Store, new FakeTimeProvider()), () => { });
@@ -82,7 +82,7 @@ public sealed class PrefetchTests : IDisposable
     public async Task Large_records_are_read_one_ahead_of_the_loop()
     {
         var batch = new StateBatch();
-        batch.Set(KeyOf(200), RecordFormat.Encode(2, new byte[8 << 20]));
+        batch.Set(KeyOf(200), StateRecordFormat.Encode(2, new byte[8 << 20]));
         Store.Commit(batch, new AppliedPosition(2, 1, 2, default));
         Store.Acquire().Release();
         await Store.Prefetcher.ReadAsync([KeyOf(200)]);

@@ -90,10 +90,10 @@ public sealed class SharedPiecesTests
         var before = Filled(Bytes, 0);
         var after = before.ToArray();
         after[5] ^= 1;
-        var record = RecordFormat.Encode(1, after, new ReadOnlySequence<byte>(before));
+        var record = StateRecordFormat.Encode(1, after, new ReadOnlySequence<byte>(before));
         Assert.False(record.Bytes.IsSingleSegment);
         Commit(pieces, record);
-        Commit(whole, RecordFormat.Encode(1, after));
+        Commit(whole, StateRecordFormat.Encode(1, after));
         Assert.Equal(whole.State.Digests.Current, pieces.State.Digests.Current);
     }
 

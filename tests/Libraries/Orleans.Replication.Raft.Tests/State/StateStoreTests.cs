@@ -135,7 +135,7 @@ public sealed class StateStoreTests
         for (var index = 1L; index <= 20_000; index++)
         {
             var batch = new StateBatch();
-            batch.Set(KeyOf(0), RecordFormat.Encode(index, [.. BitConverter.GetBytes(index), .. new byte[padding]]));
+            batch.Set(KeyOf(0), StateRecordFormat.Encode(index, [.. BitConverter.GetBytes(index), .. new byte[padding]]));
             state.Commit(batch, new AppliedPosition(index, 1, index, default));
             Volatile.Write(ref committed, index);
         }
@@ -268,7 +268,7 @@ public sealed class StateStoreTests
         return snapshot.TryGet([0], out var record) ? BitConverter.ToInt64(record.Value.Span) : 0;
     }
 
-    private static long ToNumber(StoredValue? record) => record is null ? 0 : BitConverter.ToInt64(RecordFormat.Decode(record.Whole()).Value.Span);
+    private static long ToNumber(StoredValue? record) => record is null ? 0 : BitConverter.ToInt64(StateRecordFormat.Decode(record.Whole()).Value.Span);
 
     private static byte[] KeyOf(int key) => [.. Prefix, (byte)key];
 
@@ -288,14 +288,14 @@ public sealed class StateStoreTests
             var value = Encoding.UTF8.GetBytes(new string('v', bytes));
             if (bytes > 0)
                 value[index * 7_919 % bytes] = (byte)index;
-            batch.Set(KeyOf(key), RecordFormat.Encode(index, value, model.TryGetValue(key, out var before) ? RecordFormat.ValueOf(before!) : default));
-            model[key] = RecordFormat.Encode(index, value).Whole().ToArray();
+            batch.Set(KeyOf(key), StateRecordFormat.Encode(index, value, model.TryGetValue(key, out var before) ? StateRecordFormat.ValueOf(before!) : default));
+            model[key] = StateRecordFormat.Encode(index, value).Whole().ToArray();
         }
 
         state.Commit(batch, new AppliedPosition(index, 1, index, default));
     }
 
-    private static byte[] RecordOf(StateRecord record) => RecordFormat.Encode(record.Version, record.Value.Span).Whole().ToArray();
+    private static byte[] RecordOf(StateRecord record) => StateRecordFormat.Encode(record.Version, record.Value.Span).Whole().ToArray();
 
     private static void RequireEqual(SortedDictionary<int, byte[]> model, IEnumerable<byte[]> records) => Assert.Equal(model.Values, records);
 }

@@ -53,7 +53,7 @@ public sealed class Format1StateTests : IDisposable
     }
 
     private static (byte[] Key, byte[] Value) Record(string table, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value) =>
-        (StateKeys.Record(Encoding.UTF8.GetBytes(table), key), RecordFormat.Encode(7, value).Whole().ToArray());
+        (StateKeys.Record(Encoding.UTF8.GetBytes(table), key), StateRecordFormat.Encode(7, value).Whole().ToArray());
 
     private void Write(IEnumerable<(byte[] Key, byte[] Value)> records)
     {

@@ -24,7 +24,7 @@ public sealed class MemberRevertTests
         "{'$id':'1','O':{'$id':'2'},'L':[{'$id':'3'},{'$ref':'3'}],'P':{'$ref':'2'}}")]
     public void One_member_is_replaced_and_every_other_byte_stays(string path, string good, string present, string expected)
     {
-        var names = MemberPath.Parse(path).Names;
+        var names = MemberPathParser.Parse(path).Names;
         Assert.Null(Parse(good).FindObstacle(names) ?? Parse(present).FindObstacle(names));
 
         var merged = Parse(present).With(names, Parse(good));
@@ -41,7 +41,7 @@ public sealed class MemberRevertTests
     [InlineData("A.S", "{}", "missing")]
     [InlineData("A.S", "{'A':{'$type':'T','$values':[]}}", "list")]
     public void A_member_that_cannot_go_back_alone_has_an_obstacle(string path, string json, string expected) =>
-        Assert.Contains(expected, Parse(json).FindObstacle(MemberPath.Parse(path).Names), StringComparison.Ordinal);
+        Assert.Contains(expected, Parse(json).FindObstacle(MemberPathParser.Parse(path).Names), StringComparison.Ordinal);
 
     [Theory]
     [InlineData("Address", "Street")]
@@ -50,7 +50,7 @@ public sealed class MemberRevertTests
     [InlineData("Zoë", "")]
     [InlineData("a\"b\\u0041", "line\nbreak")]
     public void A_path_is_read_as_the_history_prints_it(params string[] names) =>
-        Assert.Equal(names, MemberPath.Parse(names.Aggregate("", ValueText.PathOf)).Names);
+        Assert.Equal(names, MemberPathParser.Parse(names.Aggregate("", ValueText.PathOf)).Names);
 
     [Theory]
     [InlineData("")]
@@ -59,7 +59,7 @@ public sealed class MemberRevertTests
     [InlineData("A..B")]
     [InlineData("A[\"b]")]
     [InlineData("A[b]c")]
-    public void A_malformed_path_is_refused(string path) => Assert.Throws<ArgumentException>(() => MemberPath.Parse(path));
+    public void A_malformed_path_is_refused(string path) => Assert.Throws<ArgumentException>(() => MemberPathParser.Parse(path));
 
     [Theory]
     [InlineData("put back\tc/1\ts\tstorage/Default\tP[\"a b\"]: 1 -> 2")]

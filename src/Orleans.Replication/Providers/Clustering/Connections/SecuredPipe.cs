@@ -56,12 +56,12 @@ internal sealed class SecuredPipe(IDuplexPipe raw, SecureConnection noise, strin
 
     /// <summary>Sends a message of the proof.</summary>
     public async Task SendAsync(IMessage message, CancellationToken cancellationToken) =>
-        await Output.WriteAsync(MessageStream.Frame(message), cancellationToken).ConfigureAwait(false);
+        await Output.WriteAsync(RpcStream.Frame(message), cancellationToken).ConfigureAwait(false);
 
     /// <summary>Receives a message of the proof.</summary>
     public async Task<T> ReceiveAsync<T>(CancellationToken cancellationToken)
         where T : class, IMessage<T>, new() =>
-        await new MessageStream(this).ReadAsync<T>(MaxMessageBytes, cancellationToken).ConfigureAwait(false)
+        await new RpcStream(this).ReadAsync<T>(MaxMessageBytes, cancellationToken).ConfigureAwait(false)
             ?? throw new EndOfStreamException("The peer closed the connection before its proof.");
 
     /// <summary>Sends the reason for a refusal, and waits until the peer has read it.</summary>

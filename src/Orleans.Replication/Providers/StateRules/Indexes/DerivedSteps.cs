@@ -29,7 +29,7 @@ internal sealed class DerivedSteps([SiloClock] TimeProvider time)
     }
 
     /// <summary>Reads the records for the next step of a build from the local replica.</summary>
-    public StatePage ReadPage(RaftGroup group, StateSource source, DeclaredIndex[] indexes, ReadOnlyMemory<byte> from)
+    public IndexingPage ReadPage(RaftGroup group, StateSource source, DeclaredIndex[] indexes, ReadOnlyMemory<byte> from)
     {
         var reader = new StatePageReader(source, indexes, time) { MaxKeyBytes = group.Settings.MaxCommandBytes / 4, HasRows = true };
         return reader.Read(group.GetReader(source.Layout.Table), from);

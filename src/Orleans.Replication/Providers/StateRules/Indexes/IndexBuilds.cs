@@ -86,14 +86,14 @@ internal sealed class IndexBuilds(DerivedSteps steps, [SiloClock] TimeProvider t
         }
     }
 
-    private async Task<StatePage> DeriveAsync(JobRun run, DeclaredIndex[] indexes, ReadOnlyMemory<byte> from)
+    private async Task<IndexingPage> DeriveAsync(JobRun run, DeclaredIndex[] indexes, ReadOnlyMemory<byte> from)
     {
         using var slot = await _deriving.TakeAsync(run.Ended).ConfigureAwait(false);
         return steps.ReadPage(run.Group, indexes[0].State.Source, indexes, from);
     }
 
     /// <returns>The header that the step has written, if the build goes on from it; otherwise null.</returns>
-    private async Task<IndexHeader?> FillAsync(JobRun run, IndexHeader header, StatePage page)
+    private async Task<IndexHeader?> FillAsync(JobRun run, IndexHeader header, IndexingPage page)
     {
         var step = IndexTable.ToCommand(header, StepKind.Fill, page.Next, page.From(header.Next).Select(record => record.Key));
         var result = await run.Client.ProposeAsync(step, run.Ended).ConfigureAwait(false);

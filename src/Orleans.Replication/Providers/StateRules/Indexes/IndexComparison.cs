@@ -12,7 +12,7 @@ internal sealed record IndexComparison(List<byte[]> Differing, int Compared, byt
     /// <param name="page">Read from the same state of the group as <paramref name="entries"/>.</param>
     /// <param name="from">The records before this key are left out.</param>
     /// <param name="entries">The table of the indexes.</param>
-    public static IndexComparison Of(DeclaredIndex index, StatePage page, ReadOnlyMemory<byte> from, IStateReader entries)
+    public static IndexComparison Of(DeclaredIndex index, IndexingPage page, ReadOnlyMemory<byte> from, IStateReader entries)
     {
         var column = Array.IndexOf(page.Indexes, index);
         var keys = new IndexKeys(index.Index.Name);

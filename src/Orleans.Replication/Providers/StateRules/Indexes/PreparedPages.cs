@@ -6,7 +6,7 @@ namespace Orleans.Replication.Providers.StateRules.Indexes;
 
 /// <summary>The keys of a state that has not changed since they were derived.</summary>
 /// <param name="IsNew">True if the index has no records of the state.</param>
-internal readonly record struct PreparedState(Selection Selection, bool IsNew);
+internal readonly record struct UnchangedKeys(Selection Selection, bool IsNew);
 
 /// <summary>
 /// The pages whose steps are under way in one group. A step takes its keys from here, unless the state has changed since. A step that
@@ -14,19 +14,19 @@ internal readonly record struct PreparedState(Selection Selection, bool IsNew);
 /// </summary>
 internal sealed class PreparedPages
 {
-    private ImmutableArray<StatePage> _all = [];
+    private ImmutableArray<IndexingPage> _all = [];
 
-    public void Add(StatePage page) => ImmutableInterlocked.Update(ref _all, all => all.Add(page));
+    public void Add(IndexingPage page) => ImmutableInterlocked.Update(ref _all, all => all.Add(page));
 
-    public void Remove(StatePage page) => ImmutableInterlocked.Update(ref _all, all => all.Remove(page));
+    public void Remove(IndexingPage page) => ImmutableInterlocked.Update(ref _all, all => all.Remove(page));
 
     /// <summary>Leaves out a state with a problem, because the problem may have passed.</summary>
     /// <param name="from">The first record of the step.</param>
     /// <param name="states">The table of the states, as the step sees it. One scan is much cheaper than a search for each state.</param>
     /// <param name="entries">The table of the indexes.</param>
-    public Dictionary<byte[], PreparedState> Find(DeclaredIndex index, ReadOnlyMemory<byte> from, IStateReader states, IStateReader entries)
+    public Dictionary<byte[], UnchangedKeys> Find(DeclaredIndex index, ReadOnlyMemory<byte> from, IStateReader states, IStateReader entries)
     {
-        Dictionary<byte[], PreparedState> found = new(ByteKeyComparer.Instance);
+        Dictionary<byte[], UnchangedKeys> found = new(ByteKeyComparer.Instance);
         if (_all.LastOrDefault(one => one.Indexes.Contains(index)) is not { } page)
             return found;
         var column = Array.IndexOf(page.Indexes, index);

@@ -57,7 +57,7 @@ internal sealed class StoredLog
     private int _appended;
 
     /// <summary>The last item that was found after a gap, and where its search began.</summary>
-    private (long From, LogRecord Item) _found = (long.MaxValue, default);
+    private (long From, StoredLogItem Item) _found = (long.MaxValue, default);
 
     /// <param name="records">The table. Changes need an <see cref="IStateTransaction"/>.</param>
     /// <param name="header">The key of the header.</param>
@@ -108,10 +108,10 @@ internal sealed class StoredLog
 
     /// <summary>Reads consecutive items. One scan is much cheaper than a search for each item in the files.</summary>
     /// <param name="first">An offset from the head on.</param>
-    public IEnumerable<LogRecord> Read(long first, long maxItems) =>
+    public IEnumerable<StoredLogItem> Read(long first, long maxItems) =>
         HasGaps ? Scan(first, _tail).Take((int)Math.Min(maxItems, int.MaxValue)) : ReadWithoutGaps(first, maxItems);
 
-    private IEnumerable<LogRecord> ReadWithoutGaps(long first, long maxItems)
+    private IEnumerable<StoredLogItem> ReadWithoutGaps(long first, long maxItems)
     {
         var (offset, end) = (first, first + Math.Min(maxItems, _tail - first));
         foreach (var (key, record) in end - first > 1 ? _records.ScanRange(KeyOf(first), KeyOf(end)) : [])
@@ -253,26 +253,26 @@ internal sealed class StoredLog
         Changes.Put(_header, _rules.Write(header).Byte(_isDeleted ? (byte)1 : (byte)0).Rest(mark).ToArray());
     }
 
-    private static LogRecord Parse(long offset, StateRecord record)
+    private static StoredLogItem Parse(long offset, StateRecord record)
     {
         var reader = FieldReader.Record(record.Value);
         return new(offset, reader.Int64(), reader.Int64(), reader.Rest());
     }
 
     /// <summary>Reads an item between the head and the tail.</summary>
-    private LogRecord Get(long offset)
+    private StoredLogItem Get(long offset)
     {
         if (!HasGaps)
             return _records.TryGet(KeyOf(offset), out var record) ? Parse(offset, record) : throw Missing();
         if (offset < _found.From || offset > _found.Item.Offset)
-            _found = (offset, Scan(offset, _tail).Select(item => (LogRecord?)item).FirstOrDefault() ?? throw Missing());
+            _found = (offset, Scan(offset, _tail).Select(item => (StoredLogItem?)item).FirstOrDefault() ?? throw Missing());
         return _found.Item;
 
         UnreadableStateException Missing() =>
             new($"Item {offset} of {StateKey.Describe(_header)} is missing. Import the whole log, or delete it.");
     }
 
-    private IEnumerable<LogRecord> Scan(long first, long end) => first >= end ? [] : _records.ScanRange(KeyOf(first), KeyOf(end))
+    private IEnumerable<StoredLogItem> Scan(long first, long end) => first >= end ? [] : _records.ScanRange(KeyOf(first), KeyOf(end))
         .Select(row => Parse(FieldReader.Body(row.Key[_items.Length..]).Int64(), row.Value));
 
     /// <summary>No item has an offset from the tail on, so the leader need not search for one.</summary>
@@ -384,7 +384,7 @@ internal sealed class StoredLog
 }
 
 /// <summary>A stored item of a log.</summary>
-internal readonly record struct LogRecord(long Offset, long Time, long BytesBefore, ReadOnlyMemory<byte> Value);
+internal readonly record struct StoredLogItem(long Offset, long Time, long BytesBefore, ReadOnlyMemory<byte> Value);
 
 /// <summary>Limits what one command deletes. The keys go into the log, and the values must be read.</summary>
 /// <param name="keyBytes">The size of the keys.</param>

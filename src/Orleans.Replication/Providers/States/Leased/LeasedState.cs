@@ -15,7 +15,7 @@ namespace Orleans.Replication.Providers.States.Leased;
 /// One read at a time asks for a new copy. While there is no valid copy, the others read as if the state had no lease.
 /// So no reader gets the answer to a request that began before it did, unless that answer is a valid copy.
 /// </remarks>
-internal sealed partial class LeasedState(StateId id, IGroupClient group, LeasedStates all) : IThreadPoolWorkItem
+internal sealed partial class LeasedState(LeasedStateId id, IGroupClient group, LeasedStates all) : IThreadPoolWorkItem
 {
     private static readonly KeyValuePair<string, object?> FromCopy = new("source", "local");
     private static readonly KeyValuePair<string, object?> FromLeader = new("source", "leader");
@@ -70,7 +70,7 @@ internal sealed partial class LeasedState(StateId id, IGroupClient group, Leased
     void IThreadPoolWorkItem.Execute() => _ = IgnoreFailureAsync(AskAsync(CancellationToken.None));
 
     /// <remarks>The arguments of a generic type would give the metric any number of series.</remarks>
-    private static string TypeNameOf(StateId id) => (Runtime.GenericGrainType.TryParse(id.Grain.Type, out var generic)
+    private static string TypeNameOf(LeasedStateId id) => (Runtime.GenericGrainType.TryParse(id.Grain.Type, out var generic)
         ? generic.GetUnconstructedGrainType().GrainType
         : id.Grain.Type).ToString()!;
 

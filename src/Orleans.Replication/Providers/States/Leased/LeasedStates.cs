@@ -11,7 +11,7 @@ using Orleans.Runtime;
 namespace Orleans.Replication.Providers.States.Leased;
 
 /// <summary>A state of any type.</summary>
-internal readonly record struct StateId(GrainId Grain, string Name, string Group);
+internal readonly record struct LeasedStateId(GrainId Grain, string Name, string Group);
 
 /// <summary>
 /// The states with a declared read lease that this process reads. All activations and all other readers of a state share
@@ -29,7 +29,7 @@ internal sealed class LeasedStates : IDisposable
 
     private static readonly HeapBudget Budget = new(() => HeapBudget.HeapBytes / 16);
 
-    private readonly ConcurrentDictionary<StateId, LeasedState> _states = [];
+    private readonly ConcurrentDictionary<LeasedStateId, LeasedState> _states = [];
     private readonly HeapBudget.Share _share = Budget.Join();
     private readonly ClusterDeclarations _declarations;
     private readonly Meter _meter;
@@ -63,7 +63,7 @@ internal sealed class LeasedStates : IDisposable
     /// <summary>
     /// Returns null if no running build declares a lease for the state, or if the memory for copies is used up.
     /// </summary>
-    public LeasedState? Find(StateId id, IGroupClient group)
+    public LeasedState? Find(LeasedStateId id, IGroupClient group)
     {
         if (DeclaredFor(id) == TimeSpan.Zero)
             return null;
@@ -75,7 +75,7 @@ internal sealed class LeasedStates : IDisposable
     }
 
     /// <inheritdoc cref="ClusterDeclarations.FindReadLease"/>
-    public TimeSpan DeclaredFor(StateId id) => _declarations.FindReadLease(id.Grain, id.Name, id.Group);
+    public TimeSpan DeclaredFor(LeasedStateId id) => _declarations.FindReadLease(id.Grain, id.Name, id.Group);
 
     /// <summary>Asks for more memory. Each sweep counts the memory anew, so nothing has to be given back.</summary>
     public bool TryReserve(long bytes)

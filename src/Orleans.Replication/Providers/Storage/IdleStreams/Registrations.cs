@@ -23,10 +23,10 @@ internal sealed class Registrations(
         .Where(one => one.Status == SiloStatus.Active).Select(one => one.SiloAddress);
 
     /// <summary>Returns the registrations that have ended. They must have been read before this call.</summary>
-    public async Task<HashSet<Registration>> FindEndedAsync(
-        IEnumerable<Registration> stored, CancellationToken cancellationToken)
+    public async Task<HashSet<AgentRegistration>> FindEndedAsync(
+        IEnumerable<AgentRegistration> stored, CancellationToken cancellationToken)
     {
-        var (ended, isFresh) = (new HashSet<Registration>(), false);
+        var (ended, isFresh) = (new HashSet<AgentRegistration>(), false);
         foreach (var ofAgent in stored.GroupBy(one => one.Agent, one => one.Stream))
         {
             if (!SystemTargetGrainId.TryParse(ofAgent.Key, out var agent))
@@ -43,7 +43,7 @@ internal sealed class Registrations(
             IEnumerable<QualifiedStreamId> streams = silo.Equals(self.SiloAddress)
                 ? await agents.FindForgottenAsync(ofAgent.Key, ofAgent).WaitAsync(cancellationToken).ConfigureAwait(false)
                 : membership.CurrentSnapshot.GetSiloStatus(silo) is SiloStatus.None or SiloStatus.Dead ? ofAgent : [];
-            ended.UnionWith(streams.Select(stream => new Registration(ofAgent.Key, stream)));
+            ended.UnionWith(streams.Select(stream => new AgentRegistration(ofAgent.Key, stream)));
         }
 
         return ended;

@@ -10,7 +10,7 @@ namespace Orleans.Replication.Providers.Storage.IdleStreams;
 
 /// <summary>The stored record of a registry, which is Orleans' grain with the subscriptions of one stream.</summary>
 /// <param name="Registrations">Null if the record has a subscription, or cannot be read.</param>
-internal sealed record RegistryRecord(GrainId Grain, string StateName, long Version, Registration[]? Registrations)
+internal sealed record RegistryRecord(GrainId Grain, string StateName, long Version, AgentRegistration[]? Registrations)
 {
     public bool IsCleared { get; init; }
 }

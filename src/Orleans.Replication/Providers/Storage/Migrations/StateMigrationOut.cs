@@ -38,7 +38,8 @@ internal sealed class StateMigrationOut(IServiceProvider services, StateMigratio
         try
         {
             await Target.ReadStateAsync(state.Name, state.Grain, theirs, cancellationToken).ConfigureAwait(false);
-            if (!theirs.RecordExists || MigratedRow.HashOf(await Own.FindAsync(state.Grain, state.Name, cancellationToken).ConfigureAwait(false)) != 0)
+            if (!theirs.RecordExists
+                || MigratedRow.HashOf(await Own.FindAsync(state.Grain, state.Name, cancellationToken).ConfigureAwait(false)) != 0)
                 return;
         }
         catch (Exception error) when (error is not OutOfMemoryException && !cancellationToken.IsCancellationRequested)

@@ -73,7 +73,7 @@ public sealed class AdminProtocolTests
     private static async Task<Libp2pStream> AskAsync(Libp2pHost caller, PeerId silo, string token)
     {
         var stream = await caller.NewStreamAsync(silo, new ProtocolId(RpcExchange<AdminResponse>.Protocol), Cancelled);
-        await stream.Output.WriteAsync(MessageStream.Frame(new Hello
+        await stream.Output.WriteAsync(RpcStream.Frame(new Hello
         {
             Version = Hello.CurrentVersion,
             Speaks = Raft.Model.ClusterVersions.Newest,
@@ -83,5 +83,5 @@ public sealed class AdminProtocolTests
     }
 
     private static async Task<AdminResponse.KindOneofCase?> ReadAsync(Libp2pStream stream) =>
-        (await new MessageStream(stream).ReadAsync<AdminResponse>(AdminResponse.MaxBytes, Cancelled))?.KindCase;
+        (await new RpcStream(stream).ReadAsync<AdminResponse>(AdminResponse.MaxBytes, Cancelled))?.KindCase;
 }

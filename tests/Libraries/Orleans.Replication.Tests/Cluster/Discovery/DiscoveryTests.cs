@@ -21,7 +21,6 @@ using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Tests.Network.Transport;
 using Orleans.Replication.Tests.Silos;
-using Founder = Orleans.Replication.Cluster.Discovery.Founder;
 
 namespace Orleans.Replication.Tests.Cluster.Discovery;
 

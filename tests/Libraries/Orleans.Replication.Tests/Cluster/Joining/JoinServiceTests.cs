@@ -110,7 +110,7 @@ public sealed class JoinServiceTests : IAsyncLifetime
     [Fact]
     public async Task Malformed_or_too_long_requests_end_only_their_stream()
     {
-        foreach (var bytes in new[] { [0xFF, 0xFF, 0xFF], MessageStream.Frame(Hello, new JoinRequest { Addresses = { new string('x', 16 << 10) } }) })
+        foreach (var bytes in new[] { [0xFF, 0xFF, 0xFF], RpcStream.Frame(Hello, new JoinRequest { Addresses = { new string('x', 16 << 10) } }) })
         {
             await ConnectAsync();
             var stream = await _stranger.NewStreamAsync(SiloId, new ProtocolId(RpcExchange<JoinReply>.Protocol), Cancelled);
@@ -118,7 +118,7 @@ public sealed class JoinServiceTests : IAsyncLifetime
             {
                 await stream.Output.WriteAsync(bytes, Cancelled);
                 await stream.CloseWriteAsync(Cancelled);
-                Assert.Equal(FailureKind.Malformed, (await new MessageStream(stream).ReadAsync<JoinReply>(JoinReply.MaxBytes, Cancelled))?.Failure?.Kind);
+                Assert.Equal(FailureKind.Malformed, (await new RpcStream(stream).ReadAsync<JoinReply>(JoinReply.MaxBytes, Cancelled))?.Failure?.Kind);
             }
         }
 
@@ -147,8 +147,8 @@ public sealed class JoinServiceTests : IAsyncLifetime
     {
         await ConnectAsync();
         await using var stream = await _stranger.NewStreamAsync(SiloId, new ProtocolId(RpcExchange<JoinReply>.Protocol), Cancelled);
-        await stream.Output.WriteAsync(MessageStream.Frame(hello, request), Cancelled);
-        return (await new MessageStream(stream).ReadAsync<JoinReply>(JoinReply.MaxBytes, Cancelled))!.Failure;
+        await stream.Output.WriteAsync(RpcStream.Frame(hello, request), Cancelled);
+        return (await new RpcStream(stream).ReadAsync<JoinReply>(JoinReply.MaxBytes, Cancelled))!.Failure;
     }
 
     private static async Task<Libp2pHost> StartStrangerAsync()

@@ -99,17 +99,17 @@ public sealed class AccessServiceTests : IAsyncLifetime
     [Fact]
     public async Task Invalid_frames_are_refused_with_an_error_code_and_end_only_their_stream()
     {
-        var good = MessageStream.Frame(Hello);
+        var good = RpcStream.Frame(Hello);
         byte[][] frames =
         [
             [0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF],
             [3, 0xFF, 0xFF, 0xFF],
-            [.. MessageStream.Frame(new Hello { Token = new string('x', 8 << 10) })],
+            [.. RpcStream.Frame(new Hello { Token = new string('x', 8 << 10) })],
             [.. good, 3, 0xFF, 0xFF, 0xFF],
             [.. good, 0xFF, 0xFF, 0xFF, 0x7F],
             [.. good, 10, 1, 2],
             good,
-            [.. good, .. MessageStream.Frame(new AccessRequest { Propose = new ProposeRequest { Payload = ByteString.CopyFrom(new byte[100 << 10]) } })],
+            [.. good, .. RpcStream.Frame(new AccessRequest { Propose = new ProposeRequest { Payload = ByteString.CopyFrom(new byte[100 << 10]) } })],
             [],
         ];
         foreach (var frame in frames)
@@ -120,7 +120,7 @@ public sealed class AccessServiceTests : IAsyncLifetime
             {
                 await stream.Output.WriteAsync(frame, Cancelled);
                 await stream.CloseWriteAsync(Cancelled);
-                var response = await new MessageStream(stream).ReadAsync<AccessResponse>(AccessResponse.MaxBytes, Cancelled);
+                var response = await new RpcStream(stream).ReadAsync<AccessResponse>(AccessResponse.MaxBytes, Cancelled);
                 Assert.True(response?.Failure.Kind == (frame.Length == 0 ? FailureKind.NotAllowed : FailureKind.Malformed), $"{Convert.ToHexString(frame.AsSpan(0, Math.Min(20, frame.Length)))}: {response}");
             }
         }
@@ -135,7 +135,7 @@ public sealed class AccessServiceTests : IAsyncLifetime
         var request = new AccessRequest { Propose = new() { Payload = ByteString.CopyFrom(new byte[200 << 10]) } };
         var protocol = new ProtocolId(RpcExchange<AccessResponse>.Protocol);
         await using var stream = await _stranger.NewStreamAsync(SiloId, protocol, Cancelled);
-        foreach (var part in MessageStream.Frame(Hello, request).Chunk(150 << 10))
+        foreach (var part in RpcStream.Frame(Hello, request).Chunk(150 << 10))
         {
             await stream.Output.WriteAsync(part, Cancelled);
 
@@ -146,7 +146,7 @@ public sealed class AccessServiceTests : IAsyncLifetime
         }
 
         await stream.CloseWriteAsync(Cancelled);
-        var response = await new MessageStream(stream).ReadAsync<AccessResponse>(AccessResponse.MaxBytes, Cancelled);
+        var response = await new RpcStream(stream).ReadAsync<AccessResponse>(AccessResponse.MaxBytes, Cancelled);
         Assert.Equal(FailureKind.Malformed, response?.Failure.Kind);
     }
 
@@ -156,13 +156,13 @@ public sealed class AccessServiceTests : IAsyncLifetime
         const int PayloadBytes = 100 << 10;
         const int DiscardedBytes = (8 << 10) + AccessProtocol.RequestOverheadBytes + (64 << 10);
         var request = new AccessRequest { Propose = new() { Payload = ByteString.CopyFrom(new byte[PayloadBytes]) } };
-        var frame = MessageStream.Frame(Hello, request);
+        var frame = RpcStream.Frame(Hello, request);
         var headBytes = frame.Length - request.CalculateSize();
         await ConnectAsync();
         var protocol = new ProtocolId(RpcExchange<AccessResponse>.Protocol);
         await using var stream = await _stranger.NewStreamAsync(SiloId, protocol, Cancelled);
         await stream.Output.WriteAsync(frame.AsMemory(0, headBytes + DiscardedBytes), Cancelled);
-        var response = await new MessageStream(stream).ReadAsync<AccessResponse>(AccessResponse.MaxBytes, Cancelled);
+        var response = await new RpcStream(stream).ReadAsync<AccessResponse>(AccessResponse.MaxBytes, Cancelled);
         Assert.Equal(FailureKind.Malformed, response?.Failure.Kind);
 
         // The pause lets the silo read the last byte before the end arrives. The next answer shows that the end has arrived.
@@ -208,8 +208,8 @@ public sealed class AccessServiceTests : IAsyncLifetime
         var stream = await _stranger.NewStreamAsync(SiloId, new ProtocolId(RpcExchange<AccessResponse>.Protocol), Cancelled);
         await using (stream)
         {
-            var responses = new MessageStream(stream);
-            await stream.Output.WriteAsync(MessageStream.Frame(Hello, new AccessRequest { Watch = new WatchRequest { Key = ByteString.CopyFrom(Key), FromVersion = 7 } }), Cancelled);
+            var responses = new RpcStream(stream);
+            await stream.Output.WriteAsync(RpcStream.Frame(Hello, new AccessRequest { Watch = new WatchRequest { Key = ByteString.CopyFrom(Key), FromVersion = 7 } }), Cancelled);
             for (var i = 0; i < 2; i++)
             {
                 var response = await responses.ReadAsync<AccessResponse>(AccessResponse.MaxBytes, Cancelled);
@@ -262,8 +262,8 @@ public sealed class AccessServiceTests : IAsyncLifetime
     {
         await ConnectAsync();
         await using var stream = await _stranger.NewStreamAsync(SiloId, new ProtocolId(RpcExchange<AccessResponse>.Protocol), Cancelled);
-        await stream.Output.WriteAsync(MessageStream.Frame(hello, request), Cancelled);
-        return await new MessageStream(stream).ReadAsync<AccessResponse>(AccessResponse.MaxBytes, Cancelled) ?? throw new EndOfStreamException();
+        await stream.Output.WriteAsync(RpcStream.Frame(hello, request), Cancelled);
+        return await new RpcStream(stream).ReadAsync<AccessResponse>(AccessResponse.MaxBytes, Cancelled) ?? throw new EndOfStreamException();
     }
 
     private static async Task<Libp2pHost> StartStrangerAsync()

@@ -32,7 +32,7 @@ internal sealed class FakeMember : IAsyncDisposable
         {
             fake._host.SetStreamHandler(new ProtocolId(RpcExchange<AccessResponse>.Protocol), async (stream, cancellationToken) =>
             {
-                var requests = new MessageStream(stream);
+                var requests = new RpcStream(stream);
                 await requests.ReadAsync<Hello>(AccessResponse.MaxBytes, cancellationToken);
                 var request = await requests.ReadAsync<AccessRequest>(AccessResponse.MaxBytes, cancellationToken);
                 if (request!.OpenSession)
@@ -67,9 +67,9 @@ internal sealed class FakeMember : IAsyncDisposable
     /// <summary>Sends the only response to a request.</summary>
     public static async Task SendAsync(Libp2pStream stream, AccessResponse response, CancellationToken cancellationToken)
     {
-        await stream.Output.WriteAsync(MessageStream.Frame(response), cancellationToken);
+        await stream.Output.WriteAsync(RpcStream.Frame(response), cancellationToken);
         await stream.CloseWriteAsync(cancellationToken);
-        await new MessageStream(stream).WaitForEndAsync(AccessResponse.MaxBytes, cancellationToken);
+        await new RpcStream(stream).WaitForEndAsync(AccessResponse.MaxBytes, cancellationToken);
     }
 
     /// <inheritdoc/>

@@ -155,7 +155,7 @@ public sealed class RemoteFailoverTests(AccessCluster cluster) : IClassFixture<A
         await using var slow = await FakeMember.StartAsync(async (_, stream, cancellationToken) =>
         {
             var response = new AccessResponse { Propose = new ProposeReply { Payload = ByteString.CopyFrom(new byte[8_000]) } };
-            foreach (var part in MessageStream.Frame(response).Chunk(100))
+            foreach (var part in RpcStream.Frame(response).Chunk(100))
             {
                 await stream.Output.WriteAsync(part, cancellationToken);
                 await Task.Delay(60, cancellationToken);

@@ -16,7 +16,6 @@ using Orleans.Replication.Tests.Providers.Storage;
 using Orleans.Replication.Tests.Silos;
 using Orleans.Runtime;
 using Orleans.Storage;
-using MessageStream = Orleans.Replication.Network.Rpc.MessageStream;
 
 namespace Orleans.Replication.Tests.Groups.Access;
 
@@ -104,7 +103,7 @@ public sealed class RemoteGroupClientTests
         await member.CreateReminderTable("s").UpsertRow(new() { GrainId = Grain, ReminderName = "r", Period = TimeSpan.FromMinutes(1) });
         await using var fake = await FakeMember.StartAsync(async (_, stream, cancellationToken) =>
         {
-            await stream.Output.WriteAsync(MessageStream.Frame(new AccessResponse { Scan = new ScanReply { Rows = { new Row { Version = 1 } } } }), cancellationToken);
+            await stream.Output.WriteAsync(RpcStream.Frame(new AccessResponse { Scan = new ScanReply { Rows = { new Row { Version = 1 } } } }), cancellationToken);
             await Task.Delay(50, cancellationToken);
             stream.Reset();
         });
@@ -203,7 +202,7 @@ public sealed class RemoteGroupClientTests
         var position = (await journal.AppendAsync(default, Guid.NewGuid(), [new byte[] { 1 }], Cancelled))!.Value;
         await using var fake = await FakeMember.StartAsync(async (_, stream, cancellationToken) =>
         {
-            await stream.Output.WriteAsync(MessageStream.Frame(new AccessResponse { TableChanges = new TableChanges() }), cancellationToken);
+            await stream.Output.WriteAsync(RpcStream.Frame(new AccessResponse { TableChanges = new TableChanges() }), cancellationToken);
             await Task.Delay(50, cancellationToken);
             stream.Reset();
         });

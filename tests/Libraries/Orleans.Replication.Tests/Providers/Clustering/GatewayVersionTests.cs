@@ -107,12 +107,12 @@ public sealed class GatewayVersionTests
 
         private async Task ServeAsync(Libp2pStream stream, CancellationToken cancellationToken)
         {
-            var requests = new MessageStream(stream);
+            var requests = new RpcStream(stream);
             await requests.ReadAsync<Hello>(GatewayReply.MaxBytes, cancellationToken);
             var reply = Version == 0
                 ? new GatewayReply { Failure = new Failure { Kind = FailureKind.Unavailable } }
                 : new GatewayReply { Incarnation = Incarnation, TableVersion = Version, Gateways = { $"127.0.0.1:{Version}@1" } };
-            await stream.Output.WriteAsync(MessageStream.Frame(reply), cancellationToken);
+            await stream.Output.WriteAsync(RpcStream.Frame(reply), cancellationToken);
             await stream.CloseWriteAsync(cancellationToken);
             await requests.WaitForEndAsync(GatewayReply.MaxBytes, cancellationToken);
         }

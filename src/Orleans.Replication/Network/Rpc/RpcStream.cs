@@ -6,7 +6,7 @@ using Orleans.Replication.Libp2p.Multiformats;
 namespace Orleans.Replication.Network.Rpc;
 
 /// <summary>The framing of messages: each is preceded by its length as a varint. An instance transfers the messages of one stream.</summary>
-internal sealed class MessageStream(IDuplexPipe stream)
+internal sealed class RpcStream(IDuplexPipe stream)
 {
     private const int PartBytes = 64 << 10;
 

@@ -6,7 +6,7 @@ using Orleans.Replication.Raft.StateMachine;
 
 namespace Orleans.Replication.Providers.StateRules.Indexes;
 
-/// <summary>A record of a <see cref="StatePage"/>. It keeps a hash in place of the value, so a page needs little memory.</summary>
+/// <summary>A record of a <see cref="IndexingPage"/>. It keeps a hash in place of the value, so a page needs little memory.</summary>
 /// <param name="Selections">One for each index of the page. Empty for a row of a former store.</param>
 internal readonly record struct PagedRecord(byte[] Key, long Version, ulong Hash, Selection[] Selections)
 {
@@ -15,7 +15,7 @@ internal readonly record struct PagedRecord(byte[] Key, long Version, ulong Hash
 
 /// <summary>Consecutive records of one state of a grain type, with the keys that some indexes derive from them.</summary>
 /// <param name="Next">The key at which the next page begins; empty after the last page.</param>
-internal sealed record StatePage(DeclaredIndex[] Indexes, List<PagedRecord> Records, byte[] Next)
+internal sealed record IndexingPage(DeclaredIndex[] Indexes, List<PagedRecord> Records, byte[] Next)
 {
     /// <summary>The records from a key on.</summary>
     public IEnumerable<PagedRecord> From(ReadOnlyMemory<byte> first) => Records.SkipWhile(record => Precedes(record.Key, first));
@@ -53,7 +53,7 @@ internal sealed class StatePageReader(StateSource source, DeclaredIndex[] indexe
 
     /// <param name="states">The table of the states.</param>
     /// <param name="from">Empty for the first page.</param>
-    public StatePage Read(IStateReader states, ReadOnlyMemory<byte> from)
+    public IndexingPage Read(IStateReader states, ReadOnlyMemory<byte> from)
     {
         var began = time.GetTimestamp();
         List<PagedRecord> records = [];

@@ -6,7 +6,7 @@ using Orleans.Replication.Network.Rpc;
 namespace Orleans.Replication.Tests.Network.Rpc;
 
 /// <summary>The framing of messages.</summary>
-public sealed class MessageStreamTests
+public sealed class RpcStreamTests
 {
     private const int MaxBytes = 1000;
 
@@ -14,7 +14,7 @@ public sealed class MessageStreamTests
 
     [Fact]
     public void Written_messages_are_read_back() => Messages.Array[0, 10].Sample(messages =>
-        ReadAll(MessageStream.Frame(messages)).SequenceEqual(messages));
+        ReadAll(RpcStream.Frame(messages)).SequenceEqual(messages));
 
     [Fact]
     public void Random_bytes_are_messages_or_invalid_data() => Gen.Byte.Array[0, 200].Sample(bytes =>
@@ -39,7 +39,7 @@ public sealed class MessageStreamTests
     private static List<JoinRequest> ReadAll(byte[] bytes)
     {
         var messages = new List<JoinRequest>();
-        var stream = new MessageStream(new Received(PipeReader.Create(new(bytes))));
+        var stream = new RpcStream(new Received(PipeReader.Create(new(bytes))));
         while (stream.ReadAsync<JoinRequest>(MaxBytes, CancellationToken.None).AsTask().GetAwaiter().GetResult() is { } message)
             messages.Add(message);
         return messages;

@@ -5,7 +5,7 @@ using Orleans.Replication.Cluster.Messages;
 namespace Orleans.Replication.Cli;
 
 /// <summary>Reads a path as <see cref="ValueText.PathOf"/> prints it, such as <c>Address.Street</c> or <c>Prices["tea bag"]</c>.</summary>
-internal static partial class MemberPath
+internal static partial class MemberPathParser
 {
     private const string WholeValue = "(value)";
 

@@ -14,7 +14,7 @@ namespace Orleans.Replication.Raft.Log;
 /// <param name="term">The term in which this member was elected.</param>
 /// <param name="firstIndex">The entry that starts the term.</param>
 [SuppressMessage("Design", "CA1001", Justification = "The source has no timer, and late callers still read its token.")]
-internal sealed class Leadership(long term, long firstIndex)
+internal sealed class LeaderTerm(long term, long firstIndex)
 {
     private readonly CancellationTokenSource _ended = new();
 

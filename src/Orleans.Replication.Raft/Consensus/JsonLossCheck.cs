@@ -12,7 +12,7 @@ namespace Orleans.Replication.Raft.Consensus;
 /// The serializer walks the value once more, and writes nothing. At each object with <see cref="UnreadMembers"/>, a
 /// callback compares these with a decoded copy. So a member is reported only when its value is really lost.
 /// </remarks>
-internal sealed class ReadBack
+internal sealed class JsonLossCheck
 {
     private static readonly JsonSerializerOptions Stored = JsonSerializerOptions.Strict;
 
@@ -32,7 +32,7 @@ internal sealed class ReadBack
 
     /// <param name="isStrict">True to refuse a certain loss. Everything else is a warning.</param>
     /// <param name="tryWarn">Returns false while there is no log.</param>
-    public ReadBack(bool isStrict, Func<string, bool> tryWarn)
+    public JsonLossCheck(bool isStrict, Func<string, bool> tryWarn)
     {
         _isStrict = isStrict;
         _tryWarn = tryWarn;

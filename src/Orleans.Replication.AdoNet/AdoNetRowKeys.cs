@@ -11,7 +11,7 @@ namespace Orleans.Replication.AdoNet;
 /// string only the extension. So the string "a" and the integer 0 with the extension "a" differ only in their hash.
 /// With the hasher of Orleans 3, they have the same row.
 /// </summary>
-internal sealed class RowKeys(IStorageHasherPicker hashers, string serviceId, string provider)
+internal sealed class AdoNetRowKeys(IStorageHasherPicker hashers, string serviceId, string provider)
 {
     /// <summary>Rows have no grain type. Orleans' hashers do not depend on it.</summary>
     private static readonly GrainType AnyType = GrainType.Create("unknown");

@@ -1,7 +1,7 @@
 namespace Orleans.Replication.Cli;
 
 /// <summary>Asks the operator before a change.</summary>
-internal static class Confirmation
+internal static class ConfirmationPrompt
 {
     /// <exception cref="AdminException">The answer is not yes, or the standard input has ended.</exception>
     public static async Task RequireAsync(string question, TextWriter errors, CancellationToken cancellationToken)
