@@ -198,14 +198,6 @@ groups:
           summary: "{{ $labels.instance }}: An index, an expiry or a sweep does not work."
           description: "Run 'orleans-replication indexes' and 'expiry'. Finish the rollout, or correct what the message names. See docs/repair/alarms.md#an-index-or-an-expiry-does-not-work"
 
-      - alert: ReplicationCheckGateway
-        expr: orleans_replication_alarm{check="gateway"} > 0
-        for: 2m
-        labels: { severity: warning }
-        annotations:
-          summary: "{{ $labels.instance }}: The gateway is open."
-          description: "Update the named client, and give it the GatewayToken. Then run 'orleans-replication raise-version', or wait. See docs/repair/alarms.md#the-gateway-is-open"
-
       - alert: ReplicationCheckTasks
         expr: orleans_replication_alarm{check="tasks"} > 0
         for: 2m

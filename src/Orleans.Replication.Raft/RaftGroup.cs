@@ -210,7 +210,7 @@ public sealed partial class RaftGroup
 
     private static ValueTask<CommandResult> ProposeAdmittedAsync(
         GroupReplica replica, Command command, CallerNumber? caller, CancellationToken cancellationToken) =>
-        replica.Proposer.ProposeAsync(command, cancellationToken, caller, after: replica.Versions.RequestDueRise());
+        replica.Proposer.ProposeAsync(command, cancellationToken, caller, after: replica.Versions.RequestDueUpgrade());
 
     /// <exception cref="GroupDiskFullException">The command does not run on a nearly full disk.</exception>
     private SpaceUse UseOf(Command command)
@@ -391,6 +391,10 @@ public sealed partial class RaftGroup
     /// <summary>Fixes this replica's state for a backup, without waiting for the disk. The caller must dispose the result.</summary>
     /// <exception cref="GroupUnavailableException">The group is not started or out of service on this member.</exception>
     internal PinnedBackup PinBackup() => Serving.PinBackup();
+
+    /// <inheritdoc cref="Versions.OlderMembers.RequireNoneAsync"/>
+    internal Task RequireNoOlderMemberAsync(CancellationToken cancellationToken) =>
+        new Versions.OlderMembers(_node, _options, _logs.FolderVersion, _connections, _time).RequireNoneAsync(cancellationToken);
 
     internal Task StartAsync(CancellationToken cancellationToken) => OpenAsync(cancellationToken);
 

@@ -80,7 +80,7 @@ public sealed class RaftNode : IAsyncDisposable
     internal LogHolder Logs => _logs;
 
     /// <summary>Opens the folders, applies the committed entries, and starts to take part in the groups. Does not wait for a leader.</summary>
-    /// <exception cref="RaftStorageException">A folder cannot be used.</exception>
+    /// <exception cref="RaftStorageException">A folder cannot be used, or an older release runs its group at too old a cluster version.</exception>
     /// <exception cref="NotSupportedException">The application uses another version of DotNext.Net.Cluster that does not fit.</exception>
     public async Task StartAsync(CancellationToken cancellationToken = default)
     {
@@ -94,6 +94,7 @@ public sealed class RaftNode : IAsyncDisposable
             Format1Guard.RefuseAny(_options.DataDirectory);
             EngineFields.Require();
             _logs.FolderVersion.Open(_groups.Values.Select(group => group.NewestVersion).DefaultIfEmpty(ClusterVersions.Newest).Max());
+            await Task.WhenAll(_groups.Values.Select(group => group.RequireNoOlderMemberAsync(cancellationToken))).ConfigureAwait(false);
             PrivateFile.ProtectDataFolder(_options.DataDirectory, GroupFolder.GroupsIn(_options.DataDirectory), _logger);
             GroupFolder.DeleteRemoved(_options.DataDirectory);
             foreach (var group in _groups.Values)

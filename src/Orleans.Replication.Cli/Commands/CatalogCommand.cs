@@ -25,7 +25,7 @@ internal sealed class CatalogCommand : RemoteCommand
             {
                 if (reply.Entries.Count == 0)
                 {
-                    people.Line("The cluster has no catalog before its version is 3. 'status' shows what the rise waits for.");
+                    people.Line("The cluster has no catalog before its version is 3. 'status' shows what the version upgrade waits for.");
                     return;
                 }
 

@@ -65,7 +65,7 @@ internal sealed class ChangesCommand : DataCommand
         AdminClient client, ChangesRequest request, CancellationToken cancellationToken)
     {
         using var rows = new MemoryStream();
-        var reply = await client.AskRowsAsync("changes", new() { Changes = request }, rows, cancellationToken).ConfigureAwait(false);
+        var reply = await client.AskRowsAsync(new() { Changes = request }, rows, cancellationToken).ConfigureAwait(false);
         var page = reply.Changes;
         if (request.Waits && rows.Length == 0 && !page.StartsOver)
             return (page, "");

@@ -86,7 +86,7 @@ internal sealed class ImportCommand : WritingCommand
             return refused == 0 ? ExitCodes.Done : ExitCodes.NotDone;
         }
 
-        var writing = new ImportRequest(request) { Writes = true, Deactivates = true };
+        var writing = new ImportRequest(request) { Writes = true };
         var write = new ImportRun(client, Input, writing, fromLine) { Changed = List };
         await WriteAsync(client, write, check, TimeOf(Input.Summary), modes.FirstOrDefault(_keep), cancellationToken)
             .ConfigureAwait(false);

@@ -48,7 +48,7 @@ internal static class VersionText
         var silos = version.WaitsFor.Select(silo => $"{silo.Silo} ({(silo.Speaks == 0 ? "no answer" : $"speaks {silo.Speaks}")})");
         var next = version switch
         {
-            { WaitsFor.Count: > 0 } => $"The rise waits for {string.Join(", ", silos)}.",
+            { WaitsFor.Count: > 0 } => $"The version upgrade waits for {string.Join(", ", silos)}.",
             { HasRisesInTicks: true } =>
                 $"The version rises in {TimeSpan.FromSeconds(version.RisesInTicks / TimeSpan.TicksPerSecond)}, or with 'raise-version'.",
             _ => "'raise-version' raises it.",

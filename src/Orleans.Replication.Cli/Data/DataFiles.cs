@@ -50,9 +50,9 @@ internal static class DataFiles
     }
 
     /// <summary>Sends a request for plain rows, which only reads.</summary>
-    /// <exception cref="AdminException">The silo refused or failed, or is too old for <paramref name="command"/>.</exception>
+    /// <exception cref="AdminException">The silo refused or failed.</exception>
     public static async Task<DataReply> AskRowsAsync(
-        this AdminClient client, string command, DataRequest request, Stream? rows, CancellationToken cancellationToken)
+        this AdminClient client, DataRequest request, Stream? rows, CancellationToken cancellationToken)
     {
         try
         {
@@ -60,10 +60,6 @@ internal static class DataFiles
         }
         catch (AdminException error)
         {
-            // An older silo takes a request that it does not know for a change, and so asks a reader for the highest role.
-            if (error.Message.StartsWith("This silo's version does not know", StringComparison.Ordinal)
-                || error.Message.Contains("this command needs Administrator", StringComparison.Ordinal))
-                throw new AdminException(ExitCodes.NotDone, $"The version of silo {client.Silo} has no '{command}'. Update the silo.", error);
             var message = error.Message.Replace(" The request may still have an effect.", "", StringComparison.Ordinal);
             throw new AdminException(error.ExitCode, message, error);
         }

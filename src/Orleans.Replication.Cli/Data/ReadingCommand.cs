@@ -64,8 +64,6 @@ internal abstract class ReadingCommand : DataCommand
 
         async Task<long> WriteAsync(ReadDataRequest request, Stream destination)
         {
-            // The lines may return to the backup's cluster, whose silos may be older than this tool.
-            request.KnowsChecks = archive.Manifest?.ClusterVersion >= LineCheck.Since;
             using var decoded = new DecodedLines(destination, silo.ConnectAsync, note => Note(arguments, note));
             var decodes = request.Form is DataForm.Get or DataForm.Export && NamesSilo(arguments);
             var entries = await export.WriteAsync(request, decodes ? decoded : destination, cancellationToken)

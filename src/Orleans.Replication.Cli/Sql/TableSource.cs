@@ -40,7 +40,7 @@ internal sealed class TableSource(AdminClient first, string prefix, Action<strin
         using var file = PrivateFile.Create(path);
         using var rows = new CountedLines(file, progressed);
         var request = new RowsRequest { GrainType = table.GrainType, StateName = table.StateName, KeyPrefix = prefix };
-        var reply = await client.AskRowsAsync("sql", new() { Rows = request }, rows, cancellationToken).ConfigureAwait(false);
+        var reply = await client.AskRowsAsync(new() { Rows = request }, rows, cancellationToken).ConfigureAwait(false);
         if (reply.UncertainRows == 0)
             return new(path, reply.Rows);
 
@@ -60,7 +60,7 @@ internal sealed class TableSource(AdminClient first, string prefix, Action<strin
     private async Task<IReadOnlyList<StateTable>> ListAsync(AdminClient client, CancellationToken cancellationToken)
     {
         var request = new DataRequest { Tables = new() { WithColumns = _withColumns } };
-        return (await client.AskRowsAsync("sql", request, rows: null, cancellationToken).ConfigureAwait(false)).Tables;
+        return (await client.AskRowsAsync(request, rows: null, cancellationToken).ConfigureAwait(false)).Tables;
     }
 
     private async Task<(AdminClient Client, StateTable Table)> FindAsync(StateTable table, CancellationToken cancellationToken)

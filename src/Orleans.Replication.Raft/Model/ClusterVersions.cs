@@ -11,9 +11,9 @@ internal static class ClusterVersions
 
     /// <summary>
     /// The oldest version that this software speaks. An older peer is refused, and a group with an older version is raised to
-    /// this one before its first command. So no other code asks for a version up to this one.
+    /// this one before its first command, unless an older release runs it. So no other code asks for a version up to this one.
     /// </summary>
-    public const int Oldest = 8;
+    public const int Oldest = 9;
 
     /// <summary>The newest version that this software speaks.</summary>
     public const int Newest = 10;
@@ -25,14 +25,21 @@ internal static class ClusterVersions
     /// <param name="process">The process, as the subject of a sentence.</param>
     /// <param name="speaks">The newest version that the process speaks.</param>
     /// <param name="version">The version of the cluster.</param>
-    public static string? RefuseOlder(string process, int speaks, int version = Oldest) => speaks switch
+    public static string? RefuseOlder(string process, int speaks, int version) => speaks switch
     {
-        < Oldest => $"{process} has a release of Orleans.Replication before 0.8.0, which cannot work with this one. Update it. "
+        _ when speaks >= version => null,
+        < Oldest => $"{process} has a release of Orleans.Replication before 0.9.0, which cannot work with this one. Update it. "
             + "To upgrade a cluster of such silos, take a backup, stop all silos, and start the new release on their data folders",
-        _ when speaks < version => $"{process} speaks cluster versions up to {speaks}, but the cluster has risen to version {version}. "
+        _ => $"{process} speaks cluster versions up to {speaks}, but the cluster has risen to version {version}. "
             + "Update it to a newer release of Orleans.Replication, and keep its data",
-        _ => null,
     };
+
+    /// <summary>Returns the reason why this software does not start in a cluster that an older release runs below the oldest version.</summary>
+    /// <param name="older">The process with the older release.</param>
+    public static string RefuseBesideOlder(string older) =>
+        $"The cluster version is below {Oldest}, and {older} has an older release of Orleans.Replication. This release needs version "
+        + $"{Oldest}, and that upgrade cannot be undone. Start release 0.9.0 here again, update the Orleans clients and give them the "
+        + "GatewayToken, and run 'orleans-replication raise-version'. Then upgrade the silos one at a time.";
 }
 
 /// <summary>A table that is new, or has another layout of keys and records, since a version after <see cref="ClusterVersions.Oldest"/>.</summary>

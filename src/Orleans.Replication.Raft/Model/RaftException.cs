@@ -35,7 +35,7 @@ public sealed class OutcomeUnknownException(string message, Exception? innerExce
 /// <summary>The leader could not run the command, because the table threw an exception or took too long. Nothing was written. A retry fails again until the cause is removed.</summary>
 public sealed class CommandFailedException(string message, Exception? innerException = null) : RaftException(message, innerException)
 {
-    /// <summary>The code of a guard's refusal; 0 for other failures, and from a leader of release 0.2.0.</summary>
+    /// <summary>The code of a guard's refusal; 0 for other failures.</summary>
     internal int Code { get; init; }
 
     /// <summary>The leader's own text, as it is in the message.</summary>

@@ -38,7 +38,8 @@ internal static class Handshake
         // Each group checks itself whether it follows the sender of a shared heartbeat.
         if (open is { Purpose: Purpose.Heartbeats, Group.Length: 0 })
             return null;
-        if (ClusterVersions.RefuseOlder($"'{peer}'", ClusterVersions.Of(open.Speaks)) is { } tooOld)
+        var oldest = replica?.Options.OldestVersion ?? ClusterVersions.Oldest;
+        if (ClusterVersions.RefuseOlder($"'{peer}'", ClusterVersions.Of(open.Speaks), oldest) is { } tooOld)
             return Refuse(tooOld, new GroupResponse { Answer = Answer.Refused, Reason = tooOld });
         if (replica is null || !MayOpen(open, peer, replica))
             return RefuseNonMember(open, peer, replica);

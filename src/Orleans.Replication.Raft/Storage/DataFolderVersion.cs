@@ -14,6 +14,9 @@ internal sealed class DataFolderVersion(string dataDirectory)
     private readonly Lock _writing = new();
     private bool _hadData;
 
+    /// <summary>The stored version. Waits for the disk.</summary>
+    public long Current => Read(dataDirectory);
+
     /// <summary>True if the folder has data of an older version. Then a new group must not end the way back.</summary>
     public bool IsHeldBack(int newest) => _hadData && Read(dataDirectory) < newest;
 

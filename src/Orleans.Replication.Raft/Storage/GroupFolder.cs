@@ -345,19 +345,8 @@ internal sealed class GroupFolder : IDisposable
     }
 
     /// <summary>Returns this member's folder for a group if the member has never taken part in it. Null if the member has taken part, or has no readable folder.</summary>
-    public static FoundingMember? FindFounder(string dataDirectory, string group)
-    {
-        try
-        {
-            return MembersFile.Read(MembersPath(PathOf(dataDirectory, group))) is { } members && members.IsNew
-                ? new FoundingMember(members.Member, members.Folder)
-                : null;
-        }
-        catch (RaftStorageException)
-        {
-            return null;
-        }
-    }
+    public static FoundingMember? FindFounder(string dataDirectory, string group) =>
+        TryReadMembers(dataDirectory, group) is { IsNew: true } members ? new FoundingMember(members.Member, members.Folder) : null;
 
     /// <summary>True if a group was recovered from this folder. False if the folder is missing or cannot be read.</summary>
     public static bool WasRecovered(string dataDirectory, string group)
@@ -373,11 +362,18 @@ internal sealed class GroupFolder : IDisposable
     }
 
     /// <summary>Returns the status of a folder that was created from a backup. Null for any other folder, and for one that is missing or cannot be read.</summary>
-    public static MembersFile? FindRestored(string dataDirectory, string group)
+    public static MembersFile? FindRestored(string dataDirectory, string group) =>
+        TryReadMembers(dataDirectory, group) is { Base: > 0 } members ? members : null;
+
+    /// <summary>Returns the status of a folder whose member may vote. Null for any other folder, and for a missing or unreadable one.</summary>
+    public static MembersFile? FindAdmitted(string dataDirectory, string group) =>
+        TryReadMembers(dataDirectory, group) is { Admitted: true } members ? members : null;
+
+    private static MembersFile? TryReadMembers(string dataDirectory, string group)
     {
         try
         {
-            return MembersFile.Read(MembersPath(PathOf(dataDirectory, group))) is { Base: > 0 } members ? members : null;
+            return MembersFile.Read(MembersPath(PathOf(dataDirectory, group)));
         }
         catch (RaftStorageException)
         {

@@ -12,18 +12,20 @@ namespace Orleans.Replication.Raft.Versions;
 /// <summary>
 /// Raises the cluster version of a group (SAFETY 15). While the version is behind this software, each member regularly
 /// asks the others which versions they speak. When all speak the newest one, the leader raises the version: at once in
-/// a new group, and otherwise after <see cref="RaftOptions.UpgradeHoldTime"/>. After the rise, each member marks its
+/// a new group, and otherwise after <see cref="RaftOptions.UpgradeHoldTime"/>. After the upgrade, each member marks its
 /// folder, so that older software refuses it.
 /// </summary>
 /// <remarks>
-/// The rise to <see cref="ClusterVersions.Oldest"/> waits for nothing but a majority. Any member proposes it, because the leader
-/// may have a release that would wait.
+/// The upgrade to <see cref="ClusterVersions.Oldest"/> needs only a majority, and any member proposes it. But if an older release
+/// runs the group, this replica goes out of service instead (<see cref="OlderMembers"/>).
 /// </remarks>
 /// <param name="isNew">True if this member founds the group now, so that there is no release to go back to.</param>
+/// <param name="findOlder">See <see cref="OlderMembers.FindAsync"/>.</param>
 /// <param name="markFolder">Writes a version to the folders of this member.</param>
 internal sealed partial class VersionKeeper(
     RaftGroupOptions options, VersionTable table, IConsensusEngine engine, GroupPeers peers, Proposer proposer,
-    Func<bool> isNew, Action<int> markFolder, ILogger logger, TimeProvider time)
+    Func<bool> isNew, Func<CancellationToken, Task<string?>> findOlder, Action<int> markFolder, ReplicaHealth health,
+    ILogger logger, TimeProvider time)
 {
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
 
@@ -33,7 +35,7 @@ internal sealed partial class VersionKeeper(
     private readonly Lock _lock = new();
 
     /// <summary>Completes when the group has the required version; null while no command waits for that.</summary>
-    private TaskCompletionSource? _risen;
+    private TaskCompletionSource? _upgraded;
     private bool _hasSeenOlder;
     private bool _hasLoggedHold;
 
@@ -42,19 +44,16 @@ internal sealed partial class VersionKeeper(
     /// <inheritdoc cref="UpgradeHold.Held"/>
     public TimeSpan? Held => _hold.Held;
 
-    /// <inheritdoc cref="RaftGroupOptions.RiseDelay"/>
-    public TimeSpan Delay => options.RiseDelay?.Invoke() ?? TimeSpan.Zero;
-
     /// <summary>The processes that kept the version from rising when they were last asked.</summary>
     public IReadOnlyList<VersionReport> Obstacles => IsBehind ? FindObstacles(_reports) : [];
 
-    /// <summary>True while the version of a new group is about to rise without a hold time.</summary>
-    public bool RisesAtOnce => IsBehind && !_hasSeenOlder && isNew();
+    /// <summary>True while a new group is about to get the newest version without a hold time.</summary>
+    public bool UpgradesAtOnce => IsBehind && !_hasSeenOlder && isNew();
 
     /// <summary>True while this group is below the oldest version, or below that of the group which decides the version.</summary>
     private bool MustFollow => IsBehind && Required > table.Current;
 
-    private int Required => Math.Max(ClusterVersions.Oldest, options.FollowedVersion?.Invoke() ?? 0);
+    private int Required => Math.Max(options.OldestVersion, options.FollowedVersion?.Invoke() ?? 0);
 
     private bool IsBehind => table.Current < options.NewestVersion;
 
@@ -100,15 +99,15 @@ internal sealed partial class VersionKeeper(
     /// Returns a task that a command must wait for; null if the group has the required version. The command may need that
     /// version, and its caller cannot know that this group is a moment late.
     /// </summary>
-    public Task? RequestDueRise()
+    public Task? RequestDueUpgrade()
     {
         if (!MustFollow)
             return null;
         lock (_lock)
         {
-            _risen ??= new(TaskCreationOptions.RunContinuationsAsynchronously);
+            _upgraded ??= new(TaskCreationOptions.RunContinuationsAsynchronously);
             _wakeup.Signal();
-            return MustFollow ? _risen.Task : null;
+            return MustFollow ? _upgraded.Task : null;
         }
     }
 
@@ -123,8 +122,8 @@ internal sealed partial class VersionKeeper(
     {
         lock (_lock)
         {
-            _risen?.SetResult();
-            _risen = null;
+            _upgraded?.SetResult();
+            _upgraded = null;
         }
     }
 
@@ -134,8 +133,8 @@ internal sealed partial class VersionKeeper(
         try
         {
             var isMember = engine.IsAdmitted && engine.Role != RaftRole.Removed;
-            if (isMember && MustFollow && engine.Leader is not null && (isDue || Leads || _risen is not null))
-                await ProposeAsync(Required, cancellationToken).ConfigureAwait(false);
+            if (isMember && MustFollow && engine.Leader is not null && (isDue || Leads || _upgraded is not null))
+                await FollowAsync(cancellationToken).ConfigureAwait(false);
             if (MustFollow)
                 return false;
             ReleaseCommands();
@@ -155,16 +154,24 @@ internal sealed partial class VersionKeeper(
         }
     }
 
+    private async Task FollowAsync(CancellationToken cancellationToken)
+    {
+        if (table.Current < options.OldestVersion && !isNew() && await findOlder(cancellationToken).ConfigureAwait(false) is { } refusal)
+            health.Fail(refusal);
+        else
+            await ProposeAsync(Required, cancellationToken).ConfigureAwait(false);
+    }
+
     private async Task RaiseIfReadyAsync(CancellationToken cancellationToken)
     {
-        var mayRiseAtOnce = !_hasSeenOlder && isNew();
-        var reports = _reports = await AskAllAsync(membersOnly: mayRiseAtOnce, cancellationToken).ConfigureAwait(false);
+        var mayUpgradeAtOnce = !_hasSeenOlder && isNew();
+        var reports = _reports = await AskAllAsync(membersOnly: mayUpgradeAtOnce, cancellationToken).ConfigureAwait(false);
         _hasSeenOlder |= reports.Any(report => report.Speaks < options.NewestVersion);
         _hold.Observe(reports, options.NewestVersion);
         if (FindObstacles(reports).Count > 0 || !Leads)
             return;
         var hasHeld = options.UpgradeHoldTime != Timeout.InfiniteTimeSpan && Held >= options.UpgradeHoldTime;
-        if (mayRiseAtOnce || (hasHeld && Delay == TimeSpan.Zero))
+        if (mayUpgradeAtOnce || hasHeld)
         {
             await ProposeAsync(options.NewestVersion, cancellationToken).ConfigureAwait(false);
         }
@@ -183,7 +190,7 @@ internal sealed partial class VersionKeeper(
         if (result.Status != CommandStatus.Ok)
             throw new GroupUnavailableException($"The leader does not speak cluster version {version}. Nothing was changed.");
         var isNotable = options.FollowedVersion is null && (version == options.NewestVersion || !isNew());
-        LogRisen(isNotable ? LogLevel.Information : LogLevel.Debug, options.Name, version);
+        LogUpgraded(isNotable ? LogLevel.Information : LogLevel.Debug, options.Name, version);
         return table.Current;
     }
 
@@ -220,7 +227,7 @@ internal sealed partial class VersionKeeper(
     private partial void LogHolding(string group, int newest, int current, TimeSpan holdTime);
 
     [LoggerMessage(Message = "Group '{Group}' has cluster version {Version} now. Releases that do not speak it are refused.")]
-    private partial void LogRisen(LogLevel level, string group, int version);
+    private partial void LogUpgraded(LogLevel level, string group, int version);
 
     [LoggerMessage(Level = LogLevel.Debug, Message = "The cluster version of group '{Group}' could not be checked or stored. Trying again.")]
     private partial void LogRetry(Exception exception, string group);

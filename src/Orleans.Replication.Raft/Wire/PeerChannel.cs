@@ -216,8 +216,8 @@ internal sealed class PeerChannel(
         if (isAnswer && request.Open is not null)
             opening.Speaks = ClusterVersions.Of(response.Speaks);
         opening.IsAccepted = response.Refused.Length == 0 && opening.Speaks > 0;
-        if (isAnswer && version?.Invoke() is { } current && opening.Speaks < Math.Max(current, ClusterVersions.Oldest))
-            throw new PeerUnavailableException($"{ClusterVersions.RefuseOlder($"Peer {PeerId}", opening.Speaks, current)}.");
+        if (isAnswer && version?.Invoke() is { } required && opening.Speaks < required)
+            throw new PeerUnavailableException($"{ClusterVersions.RefuseOlder($"Peer {PeerId}", opening.Speaks, required)}.");
     }
 
     private Opening Open()

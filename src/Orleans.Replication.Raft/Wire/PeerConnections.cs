@@ -24,7 +24,7 @@ internal sealed class PeerConnections(RaftNodeOptions node, TimeProvider time)
     /// <param name="peer">The other member.</param>
     /// <param name="purpose">The kind of requests.</param>
     /// <param name="describe">Returns the channel's group, with its current incarnation and epochs.</param>
-    /// <param name="version">Returns the cluster version of the group; null for a channel without a group.</param>
+    /// <param name="version">Returns the cluster version that the peer must speak; null for a channel without a group.</param>
     public PeerChannel CreateChannel(RaftPeer peer, Purpose purpose, Func<OpenChannel> describe, Func<int>? version = null)
     {
         var key = (peer, TrafficOf(purpose));
@@ -105,7 +105,7 @@ internal sealed class PeerLink(IConnectionFactory connections, RaftPeer peer, He
 /// <summary>Creates the channels of one group.</summary>
 /// <param name="connections">The connections of all groups of this member.</param>
 /// <param name="describe">Describes the group for the peer with the given id.</param>
-/// <param name="version">Returns the cluster version of the group.</param>
+/// <param name="version">Returns the cluster version that a peer must speak.</param>
 internal sealed class GroupChannels(PeerConnections connections, Func<string, OpenChannel> describe, Func<int> version)
 {
     /// <summary>Creates a channel for Raft messages.</summary>

@@ -4,7 +4,6 @@ namespace Orleans.Replication.Groups;
 /// Lets a <see cref="RecordScan"/> count the records of a range in place of returning them. Records are counted together
 /// if their keys have the same section. The default value counts all records together.
 /// </summary>
-/// <remarks>A silo of release 0.8.0 ignores this, and returns the records. So the caller must count those too.</remarks>
 /// <param name="SkippedBytes">The section begins after this many bytes of the key.</param>
 /// <param name="Separator">The section ends before these bytes, or with the key. Empty for an empty section.</param>
 internal readonly record struct RecordCounting(int SkippedBytes, ReadOnlyMemory<byte> Separator)

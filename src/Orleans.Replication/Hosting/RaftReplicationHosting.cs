@@ -81,6 +81,7 @@ public static partial class RaftReplicationExtensions
             SiloPings.AddTo(services);
             SameDirectory.AddTo(services);
             LocalBuild.AddTo(services, hasReplicas: false);
+            services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>, RemoteVersionCheck>();
             CopyNotices.AddTo(services);
             services.AddSingleton<IGrainPropertiesProvider, WorkerPeriod.Publisher>();
             ClaimSource.AddCatalog(services);

@@ -8,14 +8,11 @@ namespace Orleans.Replication.Model;
 /// </summary>
 internal static class DuplicateRefusal
 {
-    /// <summary>Processes of release 0.8.0 send and look for this text, followed by the index and a quote: do not change it.</summary>
-    private const string Text = "Another state has this key of the unique index '";
-
     /// <summary>No name of an index has it.</summary>
     private const string Separator = ": ";
 
     public static CommandRefusal Of(string index, string? advice) =>
-        new($"{index}{Separator}{Text}{index}'. {advice}".TrimEnd(), (int)RefusalCode.Duplicate);
+        new($"{index}{Separator}Another state has this key of the unique index '{index}'. {advice}".TrimEnd(), (int)RefusalCode.Duplicate);
 
     /// <summary>Creates the exception for a command that the leader has refused.</summary>
     public static ReplicationException ToError(Raft.CommandFailedException failed) =>
@@ -26,17 +23,7 @@ internal static class DuplicateRefusal
     /// <summary>Creates the exception for a rejected request, whatever its reason is.</summary>
     /// <param name="index">Empty if the answer names none.</param>
     public static ReplicationException ToError(string message, int code, string index) =>
-        (index.Length > 0 ? index : FindIndexIn(message, code)) is { } name
-            ? new DuplicateKeyException(message, name).WithCode((int)RefusalCode.Duplicate)
+        index.Length > 0
+            ? new DuplicateKeyException(message, index).WithCode((int)RefusalCode.Duplicate)
             : new OperationRejectedException(message).WithCode(code);
-
-    /// <summary>For an answer that a silo of release 0.8.0 has made or passed on.</summary>
-    private static string? FindIndexIn(string message, int code)
-    {
-        // Without a code, the text must be the leader's own reason, and not a part of another error.
-        if (message.Split(Text, 2) is not [var before, var rest])
-            return null;
-        var isReason = before.Split("' could not run the command. ") is [_, ""];
-        return isReason || code == (int)RefusalCode.Duplicate ? rest.Split('\'')[0] : null;
-    }
 }

@@ -279,7 +279,7 @@ internal sealed partial class AdminService(
             WaitsFor = { versions.Obstacles.Select(silo => new SiloVersion { Silo = silo.Name, Speaks = (uint)(silo.Speaks ?? 0) }) },
         };
         if (status.Cluster < status.Speaks && versions.Held is { } held && options.Value.UpgradeHoldTime != Timeout.InfiniteTimeSpan)
-            status.RisesInTicks = Math.Max(versions.Delay.Ticks, (options.Value.UpgradeHoldTime - held).Ticks);
+            status.RisesInTicks = Math.Max(0, (options.Value.UpgradeHoldTime - held).Ticks);
         return status;
     }
 

@@ -245,9 +245,9 @@ internal sealed partial class CatalogCheck(
         using var either = CancellationTokenSource.CreateLinkedTokenSource(deadline.Token, cancellationToken);
         try
         {
-            // A new cluster serves with the newest version. A slow rise is awaited longer than a missing founder.
+            // A new cluster serves with the newest version. A slow upgrade is awaited longer than a missing founder.
             var began = time.GetTimestamp();
-            while (Replica?.Replica?.Versions is { RisesAtOnce: true } versions
+            while (Replica?.Replica?.Versions is { UpgradesAtOnce: true } versions
                 && time.GetElapsedTime(began) < (versions.Obstacles.Count == 0 ? limit : ShortWait) / 2)
                 await Task.Delay(RetryDelay / 5, time, either.Token).ConfigureAwait(false);
             while (true)

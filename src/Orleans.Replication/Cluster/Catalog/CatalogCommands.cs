@@ -62,7 +62,7 @@ internal sealed partial class CatalogCommands(
         if (request is { Name: "", Places: [], Forget: false })
             return null;
         if (catalog.Version == 0)
-            throw new ArgumentException("The cluster has no catalog before its version is 3. 'status' shows what the rise waits for.");
+            throw new ArgumentException("The cluster has no catalog before its version is 3. 'status' shows what the version upgrade waits for.");
         var entry = catalog.Find(request.Name) is { } stored ? catalog.Locate(stored) : null;
         if (CatalogRules.FindObstacle(catalog, request.Name) is { } obstacle)
             throw new ArgumentException($"{obstacle} Nothing was changed.");

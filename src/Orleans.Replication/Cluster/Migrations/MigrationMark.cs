@@ -95,7 +95,7 @@ internal sealed class MigrationMark(DataRoutes routes, string name)
             if (catalog.Version == 0)
             {
                 throw new ReplicationUnavailableException(
-                    $"'{name}' cannot begin before the cluster version is 3. 'status' shows what the rise waits for.");
+                    $"'{name}' cannot begin before the cluster version is 3. 'status' shows what the version upgrade waits for.");
             }
 
             if (catalog.Find(name) is null)

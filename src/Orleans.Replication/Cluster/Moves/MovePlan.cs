@@ -86,7 +86,7 @@ internal sealed record MovePlan(CatalogEntry Entry, CatalogEntry? Set, bool IsNe
     private static CatalogEntry FindEntry(CatalogContent catalog, string name)
     {
         if (catalog.Version == 0)
-            throw Refuse("The cluster has no catalog before its version is 3. 'status' shows what the rise waits for.");
+            throw Refuse("The cluster has no catalog before its version is 3. 'status' shows what the version upgrade waits for.");
         var groups = catalog.Entries.Select(entry => DataNames.Split(entry.Name)).Where(group => group.Kind == DataNames.Group)
             .SelectMany(group => DataKinds.NamesOf(group.Name), (group, own) => Create(catalog, own, group.Name));
         var movable = catalog.Entries.Where(entry => DataRange.TablesOf(entry.Name).Count > 0).UnionBy(groups, entry => entry.Name).ToList();

@@ -13,7 +13,6 @@ internal sealed class EntryExport(EntryReader reader, IServiceProvider? services
 {
     private readonly StateTypes _types = new(reader.Map, services);
     private readonly ShownEntries _shown = new(reader, services);
-    private bool _hasChecks;
 
     /// <inheritdoc cref="ShownEntries.UncertainRows"/>
     public long UncertainRows => _shown.UncertainRows;
@@ -40,7 +39,6 @@ internal sealed class EntryExport(EntryReader reader, IServiceProvider? services
         await new RunningMigrations(reader.Map, services).PrepareReadAsync(filter, grain, cancellationToken).ConfigureAwait(false);
         if (grain is { } one && services is not null)
             await TryPlaceAsync(filter, one, cancellationToken).ConfigureAwait(false);
-        _hasChecks = request.KnowsChecks;
         using var lines = new LineWriter(destination);
         if (request.Form == DataForm.Export)
             await lines.WriteAsync(await StartAsync(cancellationToken).ConfigureAwait(false), cancellationToken)
@@ -62,24 +60,17 @@ internal sealed class EntryExport(EntryReader reader, IServiceProvider? services
 
     /// <summary>Writes the lines of one entry, if it exists.</summary>
     /// <param name="etag">Replaces the etag in its last line, unless it is null.</param>
-    public Task WriteAsync(EntryId entry, long? etag, LineWriter lines, CancellationToken cancellationToken)
-    {
-        _hasChecks = true;
-        return WriteValuesAsync(reader.ReadAsync(entry, cancellationToken), lines, etag, cancellationToken);
-    }
+    public Task WriteAsync(EntryId entry, long? etag, LineWriter lines, CancellationToken cancellationToken) =>
+        WriteValuesAsync(reader.ReadAsync(entry, cancellationToken), lines, etag, cancellationToken);
 
     /// <summary>Writes the lines of records that were read with their values.</summary>
-    public Task WriteAsync(IAsyncEnumerable<EntryRecord> records, LineWriter lines, CancellationToken cancellationToken)
-    {
-        _hasChecks = true;
-        return WriteValuesAsync(records, lines, etag: null, cancellationToken);
-    }
+    public Task WriteAsync(IAsyncEnumerable<EntryRecord> records, LineWriter lines, CancellationToken cancellationToken) =>
+        WriteValuesAsync(records, lines, etag: null, cancellationToken);
 
     /// <summary>Writes the lines of a request again. Adds the JSON of the values that only a silo can read.</summary>
     /// <returns>The number of lines.</returns>
     public async Task<long> DecodeAsync(ReadDataRequest request, Stream destination, CancellationToken cancellationToken)
     {
-        _hasChecks = request.KnowsChecks;
         using var lines = new LineWriter(destination);
         var count = 0L;
         foreach (var line in DataLine.ParseAll(request.Lines.Memory))
@@ -116,7 +107,7 @@ internal sealed class EntryExport(EntryReader reader, IServiceProvider? services
         };
 
         // The backup of another group has neither a catalog nor the names.
-        if (!_hasChecks || reader.Map.Service is null)
+        if (reader.Map.Service is null)
             return start;
         var scan = EntryReader.WithoutValues(TypeNameTable.TableName, [RecordRange.Prefix(default)]);
         return start with
@@ -160,7 +151,7 @@ internal sealed class EntryExport(EntryReader reader, IServiceProvider? services
         {
             if (found.Part is not null)
             {
-                var key = _hasChecks ? found.Layout.ShowKey(head!.Value.Record.Value, found.Part) : default;
+                var key = found.Layout.ShowKey(head!.Value.Record.Value, found.Part);
                 await lines.WriteAsync(WithValue(new(found.Entry) { Part = found.Part, Key = key }, found), cancellationToken)
                     .ConfigureAwait(false);
                 parts++;
@@ -202,14 +193,14 @@ internal sealed class EntryExport(EntryReader reader, IServiceProvider? services
     private RecordLine Show(RecordLine line, RecordLayout layout, ReadOnlyMemory<byte> value)
     {
         var format = _types.FormatOf(layout, line.Id);
-        var (json, fidelity) = _hasChecks ? format.Show(value) : format.ShowAsBefore(value);
+        var (json, fidelity) = format.Show(value);
         line = line with
         {
             Json = json,
             IsPartial = fidelity == Fidelity.Partial && !json.IsEmpty,
             Bytes = fidelity == Fidelity.Exact ? default(ReadOnlyMemory<byte>?) : value,
         };
-        return _hasChecks && line is { Json.IsEmpty: false } or { Key.IsEmpty: false }
+        return line is { Json.IsEmpty: false } or { Key.IsEmpty: false }
             ? line with { Check = LineCheck.Of(line) }
             : line;
     }

@@ -27,6 +27,6 @@ internal sealed class StateListing(DataRoutes routes, IServiceProvider services)
         return catalog.Version > 0
             ? new(DataMap.Of(catalog), (group, scan, stop) => routes.ClientOf(group).ScanAsync(scan, stop))
             : throw new ReplicationUnavailableException(
-                "The cluster has no catalog of its data before its version is 3. 'status' shows what the rise waits for.");
+                "The cluster has no catalog of its data before its version is 3. 'status' shows what the version upgrade waits for.");
     }
 }

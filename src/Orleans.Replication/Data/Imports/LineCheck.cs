@@ -13,9 +13,6 @@ namespace Orleans.Replication.Data;
 /// <param name="Key">Of <c>key</c> and <c>part</c>; 0 without a key.</param>
 internal readonly record struct LineCheck(ulong Value, uint Bytes, uint Key)
 {
-    /// <summary>The cluster version that introduced the field.</summary>
-    public const int Since = 4;
-
     public static LineCheck Of(RecordLine line) => new(
         JsonComparison.Hash(line.Json.Span),
         XxHash32.HashToUInt32(line.Bytes.GetValueOrDefault().Span),

@@ -36,7 +36,11 @@ internal class ValueFormat(bool? isJson)
     protected bool? IsJson => isJson;
 
     /// <summary>Returns the JSON for a line with a <see cref="LineCheck"/>; empty if the value has none.</summary>
-    public virtual (ReadOnlyMemory<byte> Json, Fidelity Fidelity) Show(ReadOnlyMemory<byte> stored) => ShowAsBefore(stored);
+    public virtual (ReadOnlyMemory<byte> Json, Fidelity Fidelity) Show(ReadOnlyMemory<byte> stored)
+    {
+        var (json, isExact) = ToJson(stored);
+        return (json, isExact ? Fidelity.Exact : Fidelity.Equal);
+    }
 
     /// <summary>Returns the JSON of several values, all with the same names for their members.</summary>
     /// <returns>Null unless each JSON has all that this build reads of its value.</returns>
@@ -45,13 +49,6 @@ internal class ValueFormat(bool? isJson)
 
     /// <summary>False if a value has a member that this build drops when it converts the value.</summary>
     public virtual bool KeepsAllOf(ReadOnlyMemory<byte> stored) => true;
-
-    /// <summary>Returns the JSON for a line that tools and silos of cluster version 3 read.</summary>
-    public (ReadOnlyMemory<byte> Json, Fidelity Fidelity) ShowAsBefore(ReadOnlyMemory<byte> stored)
-    {
-        var (json, isExact) = ToJson(stored);
-        return (json, isExact ? Fidelity.Exact : Fidelity.Equal);
-    }
 
     /// <returns>Empty JSON if the value has none. Exact, if each release with an import turns it into the same bytes.</returns>
     public virtual (ReadOnlyMemory<byte> Json, bool IsExact) ToJson(ReadOnlyMemory<byte> stored)

@@ -124,10 +124,6 @@ internal sealed class AccessService(
             if (status.Incarnation is { } incarnation)
                 response.Incarnation = incarnation;
             response.ClusterVersion = (uint)status.ClusterVersion;
-
-            // Callers of release 0.8.0 use these features only after a silo has reported them.
-            response.OffersSessions = true;
-            response.TakesBatches = true;
             if (request.TellMembers)
             {
                 var serving = status.Members.Where(member => member.Id == host.PeerId || spares?.Contains(member.Id) != true);

@@ -6,7 +6,6 @@ using Orleans.Replication.Cluster.Sites;
 using Orleans.Replication.Data;
 using Orleans.Replication.Jobs;
 using Orleans.Replication.Lifecycle;
-using Orleans.Replication.Providers.Clustering.Gateways;
 using Orleans.Replication.Providers.GrainDirectories;
 using Orleans.Replication.Providers.StateRules;
 using Orleans.Replication.Raft.Diagnostics;
@@ -242,12 +241,6 @@ internal static class Alarms
             Check = Of(services => Loops.Join(
                 services.GetService<DeclaredRules>()?.Running.Problem, services.GetService<LeaderJobs>()?.Problem,
                 services.GetService<HeldCopies>()?.Problem)),
-        },
-        new("gateway", Warns, "The gateway is open", "repair/alarms.md#the-gateway-is-open")
-        {
-            When = "an upgrade waits for an Orleans client that has proven no token within `UpgradeHoldTime`",
-            Remedy = "Update the named client, and give it the GatewayToken. Then run 'orleans-replication raise-version', or wait.",
-            Check = Of<UnprovenClients>(clients => clients.Problem),
         },
         new("tasks", Fails, "A background task has failed", "repair/alarms.md#a-background-task-has-failed")
         {

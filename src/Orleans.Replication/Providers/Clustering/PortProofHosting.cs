@@ -13,9 +13,9 @@ namespace Orleans.Hosting;
 public static partial class RaftReplicationExtensions
 {
     /// <summary>
-    /// Encrypts the connections of this client, and proves its token to the gateways of silos with <c>UseRaftClustering</c>. Call it on
+    /// Encrypts the connections of this client, and authenticates it to the gateways of silos with <c>UseRaftClustering</c>. Call it on
     /// a client that finds the gateways in another way, such as <c>UseStaticClustering</c>. The client then refuses a gateway
-    /// that does not encrypt, or does not prove the same token. Can be called more than once.
+    /// that does not encrypt, or does not authenticate with the same token. Can be called more than once.
     /// </summary>
     /// <param name="builder">The client.</param>
     /// <param name="token">
@@ -41,7 +41,7 @@ public static partial class RaftReplicationExtensions
             return;
         SiloTime.AddTo(services);
         services.AddOptions<RaftGatewayListOptions>().PostConfigure<IServiceProvider>(UseAccessOptions);
-        services.AddSingleton<ClientProof>();
+        services.AddSingleton<PortHandshakes>().AddSingleton<ClientProof>();
         services.AddOptions<ClientConnectionOptions>().PostConfigure<ClientProof>((options, proof) => proof.AddTo(options));
     }
 
@@ -60,15 +60,13 @@ public static partial class RaftReplicationExtensions
     /// <summary>Adds the checks of Orleans' two ports. They run after all that the application has added, such as TLS.</summary>
     private static void AddPortProofs(IServiceCollection services)
     {
-        services.AddSingleton<PortLog>().AddSingleton<ProofRequirement>().AddSingleton<SiloCredentials>().AddSingleton<GatewayAdmission>();
-        services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(provider => provider.GetRequiredService<ProofRequirement>());
+        services.AddSingleton<PortLog>().AddSingleton<PortHandshakes>().AddSingleton<SiloCredentials>().AddSingleton<GatewayAdmission>();
         services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(provider => provider.GetRequiredService<SiloCredentials>());
         services.AddSingleton(CreateHandshake);
         services.AddOptions<SiloConnectionOptions>()
             .PostConfigure<ClusterHandshake>((options, handshake) => handshake.AddTo(options))
             .PostConfigure<GatewayAdmission>((options, admission) => admission.AddTo(options));
         SingleSilo.AddTo(services);
-        UnprovenClients.AddTo(services);
     }
 
     private static ClusterHandshake CreateHandshake(IServiceProvider services)

@@ -16,7 +16,7 @@ namespace Orleans.Replication.Providers.StateRules;
 /// </summary>
 internal sealed class RuleSurvey(
     IReplicationHost host, DeclaredRules own, SiloRules silos, StatePlaces places, DataRoutes routes, VersionTimes versions,
-    TriggerHolds holds, FeedKeeper keeper, [SiloClock] TimeProvider time)
+    TriggerHolds holds, [SiloClock] TimeProvider time)
 {
     /// <summary><c>status</c> and the dashboard must answer without a majority too.</summary>
     private static readonly TimeSpan MaxWait = TimeSpan.FromSeconds(3);
@@ -61,7 +61,7 @@ internal sealed class RuleSurvey(
         var (parts, failure) = await AskAsync(feed.Source, (group, stop) => FeedPart.ProbeAsync(group, feed, stop), cancellationToken)
             .ConfigureAwait(false);
         var gap = parts.Select(part => part.Gap).FirstOrDefault(one => one is not null);
-        var obstacle = keeper.FindObstacle(main, feed.Source);
+        var obstacle = places.FindObstacle(feed.Source);
         return new()
         {
             Name = feed.Name,

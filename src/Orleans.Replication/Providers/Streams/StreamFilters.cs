@@ -37,8 +37,6 @@ internal sealed class StreamFilters(InternalParts parts, IServiceProvider servic
         services.TryAddSingleton<PullingAgents>();
         services.TryAddSingleton<LocalActivations>();
         services.TryAddSingleton<KnownVersion>();
-        foreach (var announcement in StreamSilos.SingleCalls)
-            services.AddSingleton<IGrainPropertiesProvider>(announcement);
         services.AddSingleton<StreamSilos>().AddGrainService<StreamSilo>()
             .AddSingleton<IGrainPropertiesProvider>(StreamSilos.Answers)
             .AddSingleton<StreamInternals>()

@@ -10,7 +10,7 @@ namespace Orleans.Replication.Nemesis.Versions;
 
 /// <summary>
 /// A cluster of a release, with shards, under load and with scheduled backups, is upgraded one silo at a time (SAFETY 15).
-/// If the release speaks the newest cluster version, the drill has no rise.
+/// If the release speaks the newest cluster version, the drill has no version upgrade.
 /// </summary>
 [Trait(Procedure.Trait, "operate/deploy.md#restart-one-silo-after-the-other")]
 [Trait(Procedure.Trait, "operate/upgrades.md#a-new-release-of-orleansreplication")]
@@ -25,10 +25,10 @@ public sealed class ShardUpgradeTests(ITestOutputHelper output)
     [Fact]
     public Task Silos_can_go_back_until_the_version_rises_and_no_write_is_lost() => UpgradeAsync(EarlierBuild.Last);
 
-    /// <summary>The last release raises old data to the oldest version, and keeps that for the hold time. The rise then skips a version.</summary>
+    /// <summary>The last release raises old data to its own oldest version, and keeps that for the hold time.</summary>
     [Fact]
     [Trait("Takes", "longest")]
-    public Task That_also_holds_for_a_cluster_that_is_still_at_the_oldest_version() => UpgradeAsync(EarlierBuild.OfFormat2);
+    public Task A_cluster_below_the_oldest_version_refuses_this_release_until_its_version_is_raised() => UpgradeAsync(EarlierBuild.OfFormat2);
 
     [Fact]
     [Trait("Takes", "longest")]
@@ -96,7 +96,7 @@ public sealed class ShardUpgradeTests(ITestOutputHelper output)
         if (foundedBy != EarlierBuild.Last)
         {
             await RestartAllAsync(cluster, earlier.Silo);
-            Assert.Equal(ClusterVersions.Oldest, (await ReadVersionAsync(cluster, cluster.Silos[0])).Current);
+            await AssertRefusedUntilRaisedAsync(cluster, earlier);
         }
 
         _pauses.Begin("all earlier");
@@ -117,7 +117,7 @@ public sealed class ShardUpgradeTests(ITestOutputHelper output)
         Assert.True(held.Current >= ClusterVersions.Oldest, "The version has not risen to the oldest one.");
         var rises = held.Current < held.Speaks;
         if (rises)
-            await AssertRiseIsRefusedAsync(cluster, silos[0]);
+            await AssertUpgradeIsRefusedAsync(cluster, silos[0]);
         await ReplaceAsync("upgrade", silos[2..], ShardedSilos.CurrentBuild);
         Assert.True(held == await ReadVersionAsync(cluster, silos[0]), "The version has risen by itself.");
         await BackUpAsync("upgrade");
@@ -141,10 +141,10 @@ public sealed class ShardUpgradeTests(ITestOutputHelper output)
         }
 
         Assert.Contains($"Cluster version {held.Current}", await manual.RunAsync("status"), StringComparison.Ordinal);
-        _pauses.Begin("rise");
+        _pauses.Begin("version upgrade");
         await manual.RepeatAsync("raise-version");
         await Eventually.HoldsAsync(
-            async _ => await ReadVersionAsync(cluster, silos[2]) == (held.Speaks, held.Speaks), $"{silos[2]} to apply the rise", Cancelled);
+            async _ => await ReadVersionAsync(cluster, silos[2]) == (held.Speaks, held.Speaks), $"{silos[2]} to apply the upgrade", Cancelled);
         await writes.WaitForAsync(writes.AcknowledgedCount + 100, Cancelled);
         await BackUpAsync("second upgrade");
         await stop.CancelAsync();
@@ -175,8 +175,34 @@ public sealed class ShardUpgradeTests(ITestOutputHelper output)
         }
     }
 
+    /// <summary>Follows the step in the message of the refused silo.</summary>
+    private static async Task AssertRefusedUntilRaisedAsync(ShardedSilos cluster, EarlierBuild earlier)
+    {
+        var silo = cluster.Silos[0];
+        await silo.StopAsync(Cancelled);
+        var files = DescribeFiles();
+
+        silo.Program = ShardedSilos.CurrentBuild;
+        await silo.StartAsync();
+
+        await Eventually.HoldsAsync(
+            () => !silo.IsRunning && HasLogged(cluster, silo, "update the Orleans clients"), "the refusal", Cancelled, Eventually.StartLimit);
+        Assert.Equal(files, DescribeFiles());
+        silo.Program = earlier.Silo;
+        await cluster.HealAsync(Cancelled);
+        Assert.Equal(ClusterVersions.Oldest - 1, (await ReadVersionAsync(cluster, silo)).Current);
+        await Eventually.HoldsAsync(
+            async token => (await cluster.AskAsync(silo, ["raise-version"], earlier.Tool, token)).ExitCode == 0, "raise-version", Cancelled);
+
+        string[] DescribeFiles() =>
+        [
+            .. new DirectoryInfo(cluster[silo.Name]).EnumerateFiles("*", SearchOption.AllDirectories)
+                .Select(file => $"{file.FullName} {file.Length} {file.LastWriteTimeUtc:O}").Order(),
+        ];
+    }
+
     /// <summary>An election or a slow silo can cause a refusal with another reason. No attempt may succeed.</summary>
-    private static Task AssertRiseIsRefusedAsync(ShardedSilos cluster, KeyValueSilo silo) => Eventually.HoldsAsync(
+    private static Task AssertUpgradeIsRefusedAsync(ShardedSilos cluster, KeyValueSilo silo) => Eventually.HoldsAsync(
         async token =>
         {
             var refused = await cluster.AskAsync(silo, ["raise-version"], token);
@@ -187,7 +213,7 @@ public sealed class ShardUpgradeTests(ITestOutputHelper output)
         Cancelled,
         Eventually.StartLimit);
 
-    /// <summary>After the rise, the earlier release gets a reason: as a tool, on its former folder, and on an empty one.</summary>
+    /// <summary>After the version upgrade, the earlier release gets a reason: as a tool, on its former folder, and on an empty one.</summary>
     private static async Task AssertEarlierIsRefusedAsync(ShardedSilos cluster, KeyValueSilo silo, EarlierBuild earlier, int version)
     {
         const string Reason = "the cluster has risen to version";

@@ -90,18 +90,16 @@ public sealed class RefusalTests(SqlSilos silos) : IClassFixture<SqlSilos>
         Assert.DoesNotContain(silos.Audit, line => line.Contains("a secret", StringComparison.Ordinal));
     }
 
-    /// <summary>An older silo parses the requests of <c>sql</c> as a request without a kind.</summary>
-    [Theory]
-    [InlineData(OperatorRole.Reader)]
-    [InlineData(OperatorRole.Administrator)]
-    public async Task A_silo_that_does_not_know_the_request_must_be_updated(OperatorRole role)
+    [Fact]
+    public async Task A_silo_that_does_not_know_the_request_must_be_updated()
     {
-        var settings = new DialSettings(SiloSeeds.Parse([silos.At]), null, TokenText.Read(SqlSilos.TokenOf(role)), TimeSpan.FromSeconds(30));
+        var token = TokenText.Read(SqlSilos.TokenOf(OperatorRole.Administrator));
+        var settings = new DialSettings(SiloSeeds.Parse([silos.At]), null, token, TimeSpan.FromSeconds(30));
         await using var client = await AdminClient.ConnectAsync(new(), settings, ReplicationGroups.Default, CancellationToken.None);
 
-        var error = await Assert.ThrowsAsync<AdminException>(() => client.AskRowsAsync("sql", new(), rows: null, CancellationToken.None));
+        var error = await Assert.ThrowsAsync<AdminException>(() => client.AskRowsAsync(new(), rows: null, CancellationToken.None));
 
-        Assert.EndsWith("has no 'sql'. Update the silo.", error.Message, StringComparison.Ordinal);
+        Assert.Contains("does not know the request. Update the silo.", error.Message, StringComparison.Ordinal);
     }
 
     private static void AssertRefused(ToolResult result, int code, string message)

@@ -39,7 +39,7 @@ public sealed class SharedConnectionTests
         });
         var connections = ScriptedPeer.Connect(peer.Dialler);
         await using var channel = new RaftChannel(
-            connections.CreateChannel(ScriptedPeer.Peer, Purpose.Election, () => new(), () => ClusterVersions.Unstated));
+            connections.CreateChannel(ScriptedPeer.Peer, Purpose.Election, () => new(), () => ClusterVersions.Oldest));
         var vote = new RaftRequest { Vote = new() { Term = 7 } };
 
         foreach (var _ in (string[])["on the first channel", "on a new channel"])

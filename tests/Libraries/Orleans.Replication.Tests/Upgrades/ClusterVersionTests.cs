@@ -25,6 +25,7 @@ public sealed class ClusterVersionTests
     private const int Old = ClusterVersions.Oldest;
     private const int New = ClusterVersions.Newest;
 
+    private int _oldest = Old;
     private int _speaks = Old;
     private string[] _groups = [];
 
@@ -114,6 +115,19 @@ public sealed class ClusterVersionTests
     }
 
     [Fact]
+    [Trait("Takes", "long")]
+    public async Task A_silo_without_a_replica_refuses_a_cluster_that_an_older_release_holds_below_the_oldest_version()
+    {
+        _oldest = _speaks = Old - 1;
+        await using var cluster = await SiloCluster.CreateAsync(1, Configure);
+        await using var silo = CreateWithoutReplica(cluster, New);
+
+        var refusal = await Assert.ThrowsAnyAsync<Exception>(() => silo.StartAsync(Cancelled));
+
+        Assert.Contains("run 'orleans-replication raise-version'", refusal.ToString(), StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task A_client_before_the_oldest_version_is_refused_with_the_reason()
     {
         await using var cluster = await SiloCluster.CreateAsync(1, Configure);
@@ -133,7 +147,7 @@ public sealed class ClusterVersionTests
         var error = await Assert.ThrowsAsync<ReplicationConfigurationException>(
             async () => await client.ProposeAsync(ReplicationGroups.Default, write, Cancelled));
 
-        Assert.Contains("before 0.8.0", error.Message, StringComparison.Ordinal);
+        Assert.Contains("before 0.9.0", error.Message, StringComparison.Ordinal);
     }
 
     private static RaftGroup DefaultOf(SiloCluster cluster) =>
@@ -169,6 +183,7 @@ public sealed class ClusterVersionTests
     private void Configure(ISiloBuilder silo) => silo.AddRaftReplication(options =>
     {
         (options.NewestVersion, options.AccessToken, options.Groups) = (_speaks, AccessCluster.Token, _groups);
+        options.OldestVersion = _oldest;
         if (_groups.Length > 0)
             options.Shards["set"] = new() { Count = 2, Replicas = 1 };
     });

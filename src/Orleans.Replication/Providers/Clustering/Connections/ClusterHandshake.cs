@@ -1,4 +1,3 @@
-using System.Diagnostics.CodeAnalysis;
 using System.IO.Pipelines;
 using System.Net;
 using System.Security.Cryptography;
@@ -14,22 +13,22 @@ namespace Orleans.Replication.Providers.Clustering.Connections;
 
 /// <summary>
 /// Ensures that Orleans connects only silos of the same cluster. Orleans trusts every silo that reaches its port, and adopts the
-/// newer of two membership tables. So both ends secure the connection with Noise, and prove their <see cref="SiloCredentials"/>.
+/// newer of two membership tables. So both ends secure the connection with Noise, and authenticate (<see cref="SiloCredentials"/>).
 /// They also compare an identifier of their cluster: its names, and the incarnation of the group that stores the membership table.
 /// A cluster that was restored from a backup has the same names and secrets as the original one, but the two must not merge.
 /// </summary>
 /// <remarks>
-/// The accepting silo greets first: with <see cref="PortFrames.Noise"/> if it requires a proof, and otherwise with the identifier.
-/// The other silo answers in the same way, unless it requires a proof itself. So two silos need not learn of the rise at the same
-/// time. The identifier is <c>"ORLC"</c> and 16 bytes of a SHA-256 hash.
+/// The accepting silo greets first, with <see cref="PortFrames.Noise"/>. If libp2p has secured the connection, both silos send only
+/// the identifier: <c>"ORLC"</c> and 16 bytes of a SHA-256 hash. A silo of release 0.9.0 may also greet with the identifier while its
+/// replica is behind. It accepts Noise as the answer.
 /// </remarks>
 internal sealed class ClusterHandshake(
-    IOptions<ClusterOptions> cluster, Func<IGroupClient> group, ProofRequirement requirement, SiloCredentials credentials, PortLog log)
+    IOptions<ClusterOptions> cluster, Func<IGroupClient> group, PortHandshakes handshakes, SiloCredentials credentials, PortLog log)
 {
     private const int HashBytes = 16;
 
-    private const string NoProof =
-        $"it is not a member, and has proven neither the {nameof(RaftReplicationOptions.ClusterSecret)} nor the "
+    private const string NotAuthenticated =
+        $"it is not a member, and has authenticated with neither the {nameof(RaftReplicationOptions.ClusterSecret)} nor the "
         + $"{nameof(RaftReplicationOptions.AccessToken)}. If the silo belongs to this cluster, check its settings and its release.";
 
     private static readonly byte[] Magic = "ORLC"u8.ToArray();
@@ -51,16 +50,13 @@ internal sealed class ClusterHandshake(
     private async Task ServeAsync(ConnectionContext connection, bool dials, ConnectionDelegate next)
     {
         var identifier = Describe() ?? throw new ConnectionAbortedException("This silo does not know yet which cluster it belongs to.");
-        if (!dials && !requirement.IsKnown)
-            throw new ConnectionAbortedException("This silo does not know yet whether its cluster requires a proof.");
         var link = new Link(connection, dials, identifier);
         using var secured = await GreetAsync(link).ConfigureAwait(false);
         try
         {
             if (secured is not null)
                 connection.Transport = secured;
-            var isProven = secured is not null || requirement.IsMetByTransport;
-            await (isProven ? next(connection) : ServeUnprovenAsync(link, next)).ConfigureAwait(false);
+            await next(connection).ConfigureAwait(false);
         }
         finally
         {
@@ -68,31 +64,29 @@ internal sealed class ClusterHandshake(
         }
     }
 
-    /// <returns>Null if neither silo requires a proof.</returns>
+    /// <returns>Null if the transport has secured the connection.</returns>
     private async Task<SecuredPipe?> GreetAsync(Link link)
     {
-        using var deadline = requirement.Limit(link.Connection.ConnectionClosed);
+        using var deadline = handshakes.Limit(link.Connection.ConnectionClosed);
         var raw = link.Connection.Transport;
-        var canProve = !requirement.IsMetByTransport;
-        var asksForProof = canProve && requirement.Holds;
+        var needsNoise = !handshakes.IsSecuredByTransport;
         if (!link.Dials)
-            await raw.Output.WriteAsync(asksForProof ? PortFrames.Noise : link.Identifier, deadline.Token).ConfigureAwait(false);
+            await raw.Output.WriteAsync(needsNoise ? PortFrames.Noise : link.Identifier, deadline.Token).ConfigureAwait(false);
 
         var received = await PortFrames.ReadAsync(raw.Input, link.Identifier.Length, deadline.Token).ConfigureAwait(false);
-        var isAsked = canProve && PortFrames.Noise.Span.SequenceEqual(received);
         var isSame = received.AsSpan().SequenceEqual(link.Identifier);
-        var proves = isAsked || (link.Dials && asksForProof && isSame);
+        var usesNoise = needsNoise && (PortFrames.Noise.Span.SequenceEqual(received) || (link.Dials && isSame));
         if (link.Dials)
-            await raw.Output.WriteAsync(proves ? PortFrames.Noise : link.Identifier, deadline.Token).ConfigureAwait(false);
+            await raw.Output.WriteAsync(usesNoise ? PortFrames.Noise : link.Identifier, deadline.Token).ConfigureAwait(false);
 
-        if (proves)
-            return await ProveAsync(link, raw, deadline.Token).ConfigureAwait(false);
+        if (usesNoise)
+            return await AuthenticateAsync(link, raw, deadline.Token).ConfigureAwait(false);
         if (!isSame)
             throw Refuse(link, FailureKind.OtherCluster, OtherCluster);
-        return asksForProof ? throw Refuse(link, FailureKind.NotAllowed, NoProof) : null;
+        return needsNoise ? throw Refuse(link, FailureKind.NotAllowed, NotAuthenticated) : null;
     }
 
-    private async Task<SecuredPipe> ProveAsync(Link link, IDuplexPipe raw, CancellationToken cancellationToken)
+    private async Task<SecuredPipe> AuthenticateAsync(Link link, IDuplexPipe raw, CancellationToken cancellationToken)
     {
         var pipe = await credentials.Identity.SecureAsync(raw, link.Dials, cancellationToken).ConfigureAwait(false);
         try
@@ -119,9 +113,9 @@ internal sealed class ClusterHandshake(
         if (reply.Failure?.Kind == FailureKind.OtherCluster)
             throw Refuse(link, FailureKind.OtherCluster, OtherCluster);
         if (reply.Failure is not null)
-            throw new ConnectionAbortedException($"The silo at {PortLog.PeerOf(link.Connection)} has refused this silo: {NoProof}");
+            throw new ConnectionAbortedException($"The silo at {PortLog.PeerOf(link.Connection)} has refused this silo: {NotAuthenticated}");
         if (!credentials.IsMember(pipe.Peer) && credentials.OfSilos.Accept([reply.Proof], pipe.Peer, pipe.Self) is null)
-            throw Refuse(link, FailureKind.NotAllowed, NoProof);
+            throw Refuse(link, FailureKind.NotAllowed, NotAuthenticated);
     }
 
     private async Task AnswerAsync(Link link, SecuredPipe pipe, CancellationToken cancellationToken)
@@ -131,7 +125,7 @@ internal sealed class ClusterHandshake(
         if (!hello.Cluster.Span.SequenceEqual(link.Identifier))
             throw await RefuseAsync(FailureKind.OtherCluster, OtherCluster).ConfigureAwait(false);
         if (proof is null && !credentials.IsMember(pipe.Peer))
-            throw await RefuseAsync(FailureKind.NotAllowed, NoProof).ConfigureAwait(false);
+            throw await RefuseAsync(FailureKind.NotAllowed, NotAuthenticated).ConfigureAwait(false);
         log.Accepted(link.Connection, proof);
         await pipe.SendAsync(new PortReply { Proof = proof?.Answer ?? "" }, cancellationToken).ConfigureAwait(false);
 
@@ -140,40 +134,6 @@ internal sealed class ClusterHandshake(
             var error = Refuse(link, kind, reason);
             await pipe.RefuseAsync(kind, reason: "", cancellationToken).ConfigureAwait(false);
             return error;
-        }
-    }
-
-    private async Task ServeUnprovenAsync(Link link, ConnectionDelegate next)
-    {
-        using var pipe = new PlainPipe(link.Connection.Transport);
-        using var ended = CancellationTokenSource.CreateLinkedTokenSource(link.Connection.ConnectionClosed);
-        link.Connection.Transport = pipe;
-        var securing = SecureAfterRiseAsync(link, pipe, ended.Token);
-        try
-        {
-            await next(link.Connection).ConfigureAwait(false);
-        }
-        finally
-        {
-            await ended.CancelAsync().ConfigureAwait(false);
-            await securing.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        }
-    }
-
-    /// <summary>Requires the proof on an open connection, as soon as one of its ends knows of the rise.</summary>
-    [SuppressMessage("Design", "CA1031", Justification = "The connection must end after any failure.")]
-    private async Task SecureAfterRiseAsync(Link link, PlainPipe pipe, CancellationToken ended)
-    {
-        try
-        {
-            using (var either = CancellationTokenSource.CreateLinkedTokenSource(requirement.Risen, ended))
-                await pipe.PeerHasPaused.WaitAsync(either.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            using var deadline = requirement.Limit(ended);
-            await pipe.SecureAsync(raw => ProveAsync(link, raw, deadline.Token), deadline.Token).ConfigureAwait(false);
-        }
-        catch (Exception error) when (!ended.IsCancellationRequested)
-        {
-            link.Connection.Abort(new ConnectionAbortedException("The silo has not proven its rights after the rise.", error));
         }
     }
 

@@ -17,7 +17,7 @@ namespace Orleans.Replication.Providers.Clustering.Connections;
 /// <param name="silos">Null on a silo without replicas.</param>
 /// <param name="access">Null on a silo with replicas.</param>
 internal sealed class SiloCredentials(
-    IOptions<RaftReplicationOptions> options, ProofRequirement requirement,
+    IOptions<RaftReplicationOptions> options, PortHandshakes handshakes,
     ISiloTransport? transport = null, KnownSilos? silos = null, AccessClient? access = null)
     : ILifecycleParticipant<ISiloLifecycle>, IDisposable
 {
@@ -37,7 +37,7 @@ internal sealed class SiloCredentials(
     /// <remarks>The key is read once, so that the silo can still connect after its folder is gone.</remarks>
     public void Participate(ISiloLifecycle observer) => observer.Subscribe(nameof(SiloCredentials), ReplicationStages.AfterHost, _ =>
     {
-        if (!requirement.IsMetByTransport)
+        if (!handshakes.IsSecuredByTransport)
             _identity = LoadKeyOfMember() ?? CreateKey();
         return Task.CompletedTask;
     });
@@ -59,7 +59,7 @@ internal sealed class SiloCredentials(
         if (hasOthers && !OfSilos.Any(token => token.IsSet))
         {
             throw new ReplicationConfigurationException(
-                $"This silo cannot prove on Orleans' silo port that it is a member: its transport does not use the file {DataFolder.Key}. "
+                $"This silo cannot authenticate as a member on Orleans' silo port: its transport does not use the file {DataFolder.Key}. "
                 + $"Write the same {nameof(RaftReplicationOptions.ClusterSecret)} on every silo, for example from 'openssl rand -hex 32'.");
         }
 

@@ -2,28 +2,26 @@ using System.IO.Pipelines;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
-using Orleans.Replication.Model;
 using Orleans.Replication.Network.Rpc;
 using Orleans.Replication.Providers.Clustering.Connections;
 
 namespace Orleans.Replication.Providers.Clustering.Gateways;
 
-/// <summary>Secures the connections of a client to Orleans' gateways, and proves its token to <see cref="GatewayAdmission"/>.</summary>
+/// <summary>Secures the connections of a client to Orleans' gateways, and authenticates it to <see cref="GatewayAdmission"/>.</summary>
 /// <remarks>
-/// Until the client knows that the gateways require a proof, it appends <see cref="PortFrames.Noise"/> to Orleans' preamble. A gateway
+/// Until the client knows that the gateways require a token, it appends <see cref="PortFrames.Noise"/> to Orleans' preamble. A gateway
 /// without <see cref="GatewayAdmission"/> ignores those bytes, and answers with its own preamble. So no connection attempt fails.
 /// </remarks>
-/// <param name="libp2p">Null unless Orleans' connections use libp2p, which has the same proofs.</param>
-internal sealed class ClientProof(
-    IOptions<RaftGatewayListOptions> options, IOptions<ConnectionOptions> connections, [SiloClock] TimeProvider time,
-    ClientConnections? libp2p = null) : IDisposable
+/// <param name="libp2p">Null unless Orleans' connections use libp2p, which authenticates in the same way.</param>
+internal sealed class ClientProof(IOptions<RaftGatewayListOptions> options, PortHandshakes handshakes, ClientConnections? libp2p = null)
+    : IDisposable
 {
     private readonly PortIdentity _identity = PortIdentity.Generate();
     private volatile bool _isRequired;
 
     /// <summary>
-    /// True if the application insists on a proof, or if an authenticated silo has reported that the gateways require one. The
-    /// client then sends nothing in plain text, and refuses a gateway that does not prove the token too.
+    /// True if the application insists on authentication, or if an authenticated silo has reported that the gateways require it.
+    /// The client then sends nothing in plain text, and refuses a gateway that does not authenticate with the same token.
     /// </summary>
     public bool IsRequired { get => _isRequired || options.Value.InsistsOnProof; set => _isRequired = value; }
 
@@ -56,12 +54,12 @@ internal sealed class ClientProof(
 
         async ValueTask<FlushResult> OfferAsync(ReadOnlyMemory<byte> preamble, CancellationToken cancellationToken)
         {
-            using var deadline = ProofRequirement.Limit(connections.Value, time, connection.ConnectionClosed);
+            using var deadline = handshakes.Limit(connection.ConnectionClosed);
             connection.Transport = raw;
             if (!await AgreeOnNoiseAsync(connection, preamble[PortFrames.HeaderBytes..], deadline.Token).ConfigureAwait(false))
                 return default;
             secured = await _identity.SecureAsync(raw, dials: true, deadline.Token).ConfigureAwait(false);
-            await ProveAsync(connection, secured, deadline.Token).ConfigureAwait(false);
+            await AuthenticateAsync(connection, secured, deadline.Token).ConfigureAwait(false);
             connection.Transport = secured;
             return await secured.Output.WriteAsync(preamble, cancellationToken).ConfigureAwait(false);
         }
@@ -77,12 +75,12 @@ internal sealed class ClientProof(
         await PortFrames.WriteAsync(raw.Output, offer, cancellationToken).ConfigureAwait(false);
         var answer = await PortFrames.PeekAsync(raw.Input, cancellationToken).ConfigureAwait(false);
         if (!PortFrames.Noise.Span.SequenceEqual(answer))
-            return insists ? throw Unproven(connection) : false;
+            return insists ? throw NotAuthenticated(connection) : false;
         await PortFrames.ReadAsync(raw.Input, PortFrames.HeaderBytes + answer.Length, cancellationToken).ConfigureAwait(false);
         return true;
     }
 
-    private async Task ProveAsync(ConnectionContext connection, SecuredPipe pipe, CancellationToken cancellationToken)
+    private async Task AuthenticateAsync(ConnectionContext connection, SecuredPipe pipe, CancellationToken cancellationToken)
     {
         var hello = new PortHello { Proofs = { Tokens.ProveAll(pipe.Self, pipe.Peer) } };
         await pipe.SendAsync(hello, cancellationToken).ConfigureAwait(false);
@@ -92,12 +90,12 @@ internal sealed class ClientProof(
         if (Tokens.Accept([reply.Proof], pipe.Peer, pipe.Self) is not null)
             IsRequired = reply.RequiresProof;
         else if (IsRequired && hello.Proofs.Count > 0)
-            throw Unproven(connection);
+            throw NotAuthenticated(connection);
     }
 
-    private static IOException Unproven(ConnectionContext connection) => new(
-        $"The gateway at {PortLog.PeerOf(connection)} has not proven the token of this client, so it may not belong to the cluster. "
-        + "Its silo needs UseRaftClustering() and the same token. If it has neither, do not call UseGatewayToken() on the client.");
+    private static IOException NotAuthenticated(ConnectionContext connection) => new(
+        $"The gateway at {PortLog.PeerOf(connection)} has not authenticated with the token of this client, so it may not belong to the "
+        + "cluster. Its silo needs UseRaftClustering() and the same token. If it has neither, do not call UseGatewayToken() on the client.");
 
     private sealed record DuplexPipe(PipeReader Input, PipeWriter Output) : IDuplexPipe;
 }

@@ -1,4 +1,3 @@
-using System.Text;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
@@ -13,23 +12,20 @@ namespace Orleans.Replication.Providers.Clustering.Gateways;
 /// <summary>Lets only clients with a token use Orleans' gateway. <see cref="ClientProof"/> is the other end.</summary>
 /// <param name="access">Null on a silo with replicas.</param>
 internal sealed class GatewayAdmission(
-    IOptions<RaftClusteringOptions> clustering, IOptions<ClusterOptions> cluster, IOptions<EndpointOptions> endPoints,
-    ProofRequirement requirement, SiloCredentials credentials, SingleSilo single, UnprovenClients unproven, PortLog log,
-    Serializer serializer, AccessClient? access = null) : IDisposable
+    IOptions<RaftClusteringOptions> clustering, IOptions<EndpointOptions> endPoints, PortHandshakes handshakes,
+    SiloCredentials credentials, SingleSilo single, PortLog log, Serializer serializer, AccessClient? access = null) : IDisposable
 {
     private const string GatewayToken = nameof(RaftReplicationOptions.GatewayToken);
 
     /// <summary>Unauthenticated peers cause these requests. They must leave room for those of the grains.</summary>
     private readonly SemaphoreSlim _checks = new(4);
 
-    /// <summary>True if the gateway serves only clients that prove a token.</summary>
-    public bool RequiresProof => !IsOpen && requirement.Holds;
-
-    private bool IsOpen => clustering.Value.ServeGateways || single.TrustsClients(endPoints.Value);
+    /// <summary>True if the gateway serves only clients that authenticate with a token.</summary>
+    public bool RequiresToken => !clustering.Value.ServeGateways && !single.TrustsClients(endPoints.Value);
 
     public void AddTo(SiloConnectionOptions options)
     {
-        if (!requirement.IsMetByTransport)
+        if (!handshakes.IsSecuredByTransport)
             options.ConfigureGatewayInboundConnection(all => all.Use(next => connection => ServeAsync(connection, next)));
     }
 
@@ -40,21 +36,19 @@ internal sealed class GatewayAdmission(
         SecuredPipe? secured = null;
         try
         {
-            Standing standing;
-            using (var deadline = requirement.Limit(connection.ConnectionClosed))
+            bool isAdmitted;
+            using (var deadline = handshakes.Limit(connection.ConnectionClosed))
             {
                 var first = await PortFrames.PeekAsync(connection.Transport.Input, deadline.Token).ConfigureAwait(false);
                 if (first.AsSpan().EndsWith(PortFrames.Noise.Span))
                     connection.Transport = secured = await SecureAsync(connection, first, deadline.Token).ConfigureAwait(false);
-                standing = secured is null
-                    ? await AdmitPlainAsync(connection, first, deadline.Token).ConfigureAwait(false)
+                isAdmitted = secured is null
+                    ? await AdmitPlainAsync(connection, deadline.Token).ConfigureAwait(false)
                     : await AdmitAsync(connection, secured, deadline.Token).ConfigureAwait(false);
             }
 
-            if (standing == Standing.Proven || (standing != Standing.Refused && IsOpen))
+            if (isAdmitted)
                 await next(connection).ConfigureAwait(false);
-            else if (standing != Standing.Refused)
-                await ServeUntilRiseAsync(connection, standing, next).ConfigureAwait(false);
         }
         finally
         {
@@ -70,45 +64,43 @@ internal sealed class GatewayAdmission(
         return await credentials.Identity.SecureAsync(raw, dials: false, cancellationToken).ConfigureAwait(false);
     }
 
-    private async Task<Standing> AdmitPlainAsync(ConnectionContext connection, byte[] preamble, CancellationToken cancellationToken)
+    private async Task<bool> AdmitPlainAsync(ConnectionContext connection, CancellationToken cancellationToken)
     {
-        // Orleans refuses a client of another cluster itself. It must not delay the rise.
-        if (!RequiresProof)
-            return preamble.AsSpan().IndexOf(Encoding.UTF8.GetBytes(cluster.Value.ClusterId)) >= 0 ? Standing.Unproven : Standing.Unknown;
+        if (!RequiresToken)
+            return true;
         var reason = Explain(hasProofs: false);
         log.Refused(PortLog.GatewayPort, connection, FailureKind.NotAllowed, reason);
         var refusal = serializer.SerializeToArray(new RefusingPreamble { ClusterId = $"The gateway has refused this client: {reason}" });
         await PortFrames.WriteAsync(connection.Transport.Output, refusal, cancellationToken).ConfigureAwait(false);
         await PortFrames.WaitForEndAsync(connection.Transport.Input, cancellationToken).ConfigureAwait(false);
-        return Standing.Refused;
+        return false;
     }
 
-    private async Task<Standing> AdmitAsync(ConnectionContext connection, SecuredPipe pipe, CancellationToken cancellationToken)
+    private async Task<bool> AdmitAsync(ConnectionContext connection, SecuredPipe pipe, CancellationToken cancellationToken)
     {
         var hello = await pipe.ReceiveAsync<PortHello>(cancellationToken).ConfigureAwait(false);
         var proof = credentials.OfClients.Accept(hello.Proofs, pipe.Peer, pipe.Self);
         log.Accepted(connection, proof);
         var answer = proof?.Answer ?? await AskMemberAsync(hello, pipe, cancellationToken).ConfigureAwait(false);
-        var standing = answer is null ? Standing.Unknown : answer.Length > 0 ? Standing.Proven : Standing.Unproven;
-        var requiresProof = RequiresProof;
-        if (standing == Standing.Proven || !requiresProof)
+        var requiresToken = RequiresToken;
+        if (answer is { Length: > 0 } || !requiresToken)
         {
-            var reply = new PortReply { Proof = answer ?? "", RequiresProof = requiresProof };
+            var reply = new PortReply { Proof = answer ?? "", RequiresProof = requiresToken };
             await pipe.SendAsync(reply, cancellationToken).ConfigureAwait(false);
-            return standing;
+            return true;
         }
 
-        var kind = standing == Standing.Unknown ? FailureKind.Unavailable : FailureKind.NotAllowed;
-        var reason = standing == Standing.Unknown
+        var kind = answer is null ? FailureKind.Unavailable : FailureKind.NotAllowed;
+        var reason = answer is null
             ? "its token cannot be checked now, because no silo with replicas answers. Retry later."
             : Explain(hello.Proofs.Count > 0);
         log.Refused(PortLog.GatewayPort, connection, kind, reason);
         await pipe.RefuseAsync(kind, reason, cancellationToken).ConfigureAwait(false);
-        return Standing.Refused;
+        return false;
     }
 
     /// <summary>A silo without replicas has only the access token. So a silo with replicas checks the other proofs for it.</summary>
-    /// <returns>The proof for the client; empty if the client has proven nothing; null if that is not known.</returns>
+    /// <returns>The proof for the client; empty if the client has no valid token; null if that is not known.</returns>
     private async Task<string?> AskMemberAsync(PortHello hello, SecuredPipe pipe, CancellationToken cancellationToken)
     {
         if (access is null || hello.Proofs.Count == 0)
@@ -129,15 +121,6 @@ internal sealed class GatewayAdmission(
         }
     }
 
-    private async Task ServeUntilRiseAsync(ConnectionContext connection, Standing standing, ConnectionDelegate next)
-    {
-        using var served = standing == Standing.Unproven ? unproven.Serve(PortLog.PeerOf(connection)) : null;
-        var ending = requirement.Risen.Register(
-            () => connection.Abort(new ConnectionAbortedException("The cluster version has risen, and this client has proven no token.")));
-        await using (ending.ConfigureAwait(false))
-            await next(connection).ConfigureAwait(false);
-    }
-
     private string Explain(bool hasProofs)
     {
         if (!credentials.OfClients.Any(token => token.IsSet))
@@ -148,18 +131,8 @@ internal sealed class GatewayAdmission(
 
         return hasProofs
             ? $"its token is neither the {GatewayToken} nor the AccessToken of the silos. Write the same one on both."
-            : $"it has proven no token. Give it the {GatewayToken} of the silos, and call UseRaftClustering or UseGatewayToken() on it. "
+            : $"it has not authenticated. Give it the {GatewayToken} of the silos, and call UseRaftClustering or UseGatewayToken() on it. "
                 + "A client of a release before 0.9.0 needs an update.";
-    }
-
-    private enum Standing
-    {
-        Refused,
-        Proven,
-        Unproven,
-
-        /// <summary>The client has no proof that counts, but nothing shows that the rise would lock it out.</summary>
-        Unknown,
     }
 }
 

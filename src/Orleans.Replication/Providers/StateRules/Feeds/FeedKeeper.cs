@@ -37,11 +37,6 @@ internal sealed partial class FeedKeeper(
 
     public TimeSpan FirstDelay => TimeSpan.Zero;
 
-    /// <summary>Says what a feed of some states waits for before a group creates it; null if nothing.</summary>
-    public string? FindObstacle(RaftGroup group, StateSource source) => group.ClusterVersion < Since
-        ? $"It waits until the cluster version rises to {Since}. 'status' shows what the rise waits for."
-        : places.FindObstacle(source);
-
     public IEnumerable<LeaderJob> FindDue(LedGroup led) => own.Feeds.Select(feed => feed.Feed.Name)
         .Concat(IndexHeader.AllIn(led.Group.GetReader(TableName)).Select(header => header.Name))
         .Select(name => new LeaderJob($"Feed '{name}'", run => RunAsync(run, name)));
@@ -75,7 +70,7 @@ internal sealed partial class FeedKeeper(
             switch (IndexHeader.Find(run.Group.GetReader(TableName), name))
             {
                 case null when declared is not null:
-                    var obstacle = diversion is { IsCertain: true } ? diversion.Reason : FindObstacle(run.Group, declared.State.Source);
+                    var obstacle = diversion is { IsCertain: true } ? diversion.Reason : places.FindObstacle(declared.State.Source);
                     run.Report(obstacle);
                     if (obstacle is not null)
                         return;

@@ -12,12 +12,9 @@ namespace Orleans.Replication.Providers.StateRules.Feeds;
 /// A write decodes nothing, so a leader keeps a feed also if its own build does not declare it.
 /// </summary>
 /// <param name="time">The application's clock, not the silo's, so that a test can advance it.</param>
-internal sealed class FeedTable(DeclaredRules own, TimeProvider time) : DerivedTable(TableName), IVersionedTable
+internal sealed class FeedTable(DeclaredRules own, TimeProvider time) : DerivedTable(TableName)
 {
     public const string TableName = "feeds";
-
-    /// <summary>The cluster version that has this table.</summary>
-    public const int Since = 9;
 
     /// <summary>Stands for the <see cref="IndexHeader.Codec"/>. The space keeps the id of a feed apart from those of indexes.</summary>
     public const string Codec = "state feed";
@@ -26,8 +23,6 @@ internal sealed class FeedTable(DeclaredRules own, TimeProvider time) : DerivedT
     public const int MaxSwept = 512;
 
     private const string CacheKey = "kept";
-
-    public int Layout => Since;
 
     /// <summary>Creates the step that removes some of the deletions up to an index.</summary>
     public static Command Sweep(IndexHeader header, long through) =>

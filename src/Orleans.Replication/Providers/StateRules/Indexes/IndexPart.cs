@@ -53,13 +53,11 @@ internal sealed record IndexPart(IndexHeader? Header, List<byte[]> Positions, st
         var scan = status.ScanWith(entries with { Counting = tally.Counting });
         await foreach (var page in group.ScanAsync(scan, cancellationToken).ConfigureAwait(false))
         {
-            // A silo of release 0.8.0 cannot count, and sends the entries.
-            var uncounted = page.Records.Where(record => !status.TryRead(record)).ToList();
+            foreach (var record in page.Records)
+                status.TryRead(record);
             accept(status.Gap);
             if (!status.HasEntries)
                 return;
-            foreach (var record in uncounted)
-                tally.Add(record.Key);
             foreach (var count in page.Counts)
                 tally.Add(count);
         }

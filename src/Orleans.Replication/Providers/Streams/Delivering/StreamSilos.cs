@@ -12,10 +12,6 @@ internal sealed class StreamSilos(
 {
     public static readonly Announcement Answers = new("replication-stream-silo");
 
-    /// <summary>Silos of release 0.8.0 make some calls only to a silo that announces these too.</summary>
-    public static readonly Announcement[] SingleCalls =
-        [new("replication-stream-load"), new("replication-stream-rewinds"), new("replication-stream-work")];
-
     /// <summary>True if the cluster has another silo, running or not.</summary>
     public bool HasHadOthers =>
         silos.GetApproximateSiloStatuses().Keys.Any(silo => !silo.Endpoint.Equals(silos.SiloAddress.Endpoint));

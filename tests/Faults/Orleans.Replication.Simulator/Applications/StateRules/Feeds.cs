@@ -253,20 +253,6 @@ internal static class Feeds
         }
     }
 
-    [Scenario]
-    public static async Task A_feed_waits_for_the_cluster_version(Simulation sim)
-    {
-        var it = await RuledCluster.StartAsync(sim, settings => settings with { Version = ClusterVersions.Oldest, More = Declare(Seen) });
-        await it.WriteAsync("a", false);
-        await it.RequireAsync(() => it.RunAsync("status"), "Feed 'seen': waiting. It waits until the cluster version rises to 9.");
-        sim.Require(await it.ReadVersionsAsync(FeedTable.TableName) is [], "An earlier release could not open the data any more.");
-
-        await it.World.Deployment.RollOutAsync(it.World.Settings with { Version = ClusterVersions.Newest });
-        await it.World.Terminal.RequireAsync("raise-version");
-
-        await RequireEqualAsync(it, new FeedCopy<Visit>(Seen), starts: 1);
-    }
-
     private static Settings At(Placement placement, Settings settings) =>
         placement == Placement.Group ? settings : settings with { HasShards = true, Place = Settings.Set };
 

@@ -44,8 +44,7 @@ internal sealed class Warehouse(ApplicationWorld world)
     {
         _isPaused = true;
         await _following;
-        if (world.Users.Version >= FeedTable.Since)
-            await Task.WhenAll(Copies.Where(copy => isAwake || HasAllStates(copy)).Select(CheckAsync));
+        await Task.WhenAll(Copies.Where(copy => isAwake || HasAllStates(copy)).Select(CheckAsync));
     }
 
     /// <summary>A row of a former store can wait for a dormant grain, and the feed with it.</summary>

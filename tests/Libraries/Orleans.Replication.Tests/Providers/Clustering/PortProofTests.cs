@@ -20,7 +20,7 @@ using Orleans.Runtime;
 
 namespace Orleans.Replication.Tests.Providers.Clustering;
 
-/// <summary>Orleans' two ports, with real sockets. The simulator has the refusals of clients, and the rise of the version.</summary>
+/// <summary>Orleans' two ports, with real sockets. The simulator has the refusals of clients.</summary>
 public sealed class PortProofTests
 {
     private const string AccessToken = "the-access-token-of-the-ports";
@@ -127,7 +127,7 @@ public sealed class PortProofTests
         using var other = ClientOf(port, client => client.UseGatewayToken("the-token-of-another-cluster")).Build();
         var refusal = await Assert.ThrowsAsync<Runtime.Messaging.ConnectionFailedException>(() => other.StartAsync(Cancelled));
 
-        Assert.Contains("has not proven the token", refusal.ToString(), StringComparison.Ordinal);
+        Assert.Contains("has not authenticated with the token", refusal.ToString(), StringComparison.Ordinal);
     }
 
     [Fact]
@@ -145,7 +145,7 @@ public sealed class PortProofTests
         Assert.Equal(FailureKind.NotAllowed, await ProveAsync(port, identifier, secret: null));
         Assert.Equal(FailureKind.OtherCluster, await ProveAsync(port, new byte[identifier.Length], AccessToken));
 
-        // The greeting of a cluster before the rise gets no preamble.
+        // A greeting without Noise gets no preamble.
         await using var former = await GreetAsync(port, identifier);
         Assert.Equal(0, await former.ReadAsync(new byte[1], Cancelled));
     }
