@@ -45,7 +45,7 @@ internal static class TestSetup
     {
         // A restarted silo has a new gateway. By default, the client would learn of it a minute later.
         services.ConfigureFirst<GatewayOptions>(options => options.GatewayListRefreshPeriod = TimeSpan.FromMilliseconds(250));
-        RaftReplicationExtensions.AddClientProof(services);
+        RaftReplicationExtensions.AddClientAuthentication(services);
         services.AddSingleton<ILifecycleParticipant<IClusterClientLifecycle>>(provider => new TestClient(group, provider));
         services.PostConfigure<RaftAccessOptions>(options =>
             (options.Seeds, options.AccessToken) = ([.. group.Members.Select(member => member.Address)], group.AccessToken));

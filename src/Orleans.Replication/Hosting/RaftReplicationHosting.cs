@@ -106,8 +106,8 @@ public static partial class RaftReplicationExtensions
         ArgumentNullException.ThrowIfNull(builder);
         RemoteAccess.Add(builder.Services, configure);
 
-        // The silos may have another clustering provider, whose gateways prove nothing. So this only offers the proof.
-        AddClientProof(builder.Services);
+        // The silos may have another clustering provider, whose gateways do not authenticate. So this only offers authentication.
+        AddClientAuthentication(builder.Services);
         return builder;
     }
 

@@ -42,7 +42,7 @@ public static partial class RaftReplicationExtensions
         services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(provider => provider.GetRequiredService<LostProcesses>());
         services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(provider => provider.GetRequiredService<JoinWait>());
         services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>, SameTransport>();
-        AddPortProofs(services);
+        AddPortAuthentication(services);
         services.AddSingleton(provider => CreateMembershipTable(provider, row => completeRow(row, provider)));
         services.AddSingleton<ISiloPeers, SiloPeers>();
 
@@ -57,7 +57,7 @@ public static partial class RaftReplicationExtensions
     /// <summary>Adds the clustering of a client. Call it once.</summary>
     private static void AddGatewayList(IServiceCollection services)
     {
-        AddClientProof(services);
+        AddClientAuthentication(services);
         services.ConfigureFormatter<RaftGatewayListOptions>();
         services.AddTransient<IConfigurationValidator, RaftGatewayListOptionsValidator>();
         services.AddSingleton<IGatewayListProvider, RaftGatewayListProvider>();

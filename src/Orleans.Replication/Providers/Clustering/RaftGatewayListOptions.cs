@@ -33,6 +33,6 @@ public sealed class RaftGatewayListOptions
     /// <summary>Time limit for connecting to one silo and receiving its answer. Other silos are asked in parallel much earlier. Default: 5 s; 100 ms to 1 minute.</summary>
     public TimeSpan RequestTimeout { get; set; } = TimeSpan.FromSeconds(5);
 
-    /// <summary>True if the application has called <c>UseGatewayToken</c>. No answer of a silo then waives the proof.</summary>
-    internal bool InsistsOnProof { get; set; }
+    /// <summary>True if the application has called <c>UseGatewayToken</c>. No answer of a silo then waives the authentication.</summary>
+    internal bool InsistsOnAuthentication { get; set; }
 }

@@ -9,7 +9,7 @@ using Orleans.Serialization;
 
 namespace Orleans.Replication.Providers.Clustering.Gateways;
 
-/// <summary>Lets only clients with a token use Orleans' gateway. <see cref="ClientProof"/> is the other end.</summary>
+/// <summary>Lets only clients with a token use Orleans' gateway. <see cref="ClientAuthentication"/> is the other end.</summary>
 /// <param name="access">Null on a silo with replicas.</param>
 internal sealed class GatewayAdmission(
     IOptions<RaftClusteringOptions> clustering, IOptions<EndpointOptions> endPoints, PortHandshakes handshakes,
@@ -85,7 +85,7 @@ internal sealed class GatewayAdmission(
         var requiresToken = RequiresToken;
         if (answer is { Length: > 0 } || !requiresToken)
         {
-            var reply = new PortReply { Proof = answer ?? "", RequiresProof = requiresToken };
+            var reply = new PortReply { Proof = answer ?? "", RequiresToken = requiresToken };
             await pipe.SendAsync(reply, cancellationToken).ConfigureAwait(false);
             return true;
         }

@@ -12,8 +12,8 @@ internal sealed record GatewayList(
     string Incarnation, long TableVersion, IReadOnlyList<Uri> Gateways, string Peer, IReadOnlyList<string> Members,
     SystemTargetGrainId? Source)
 {
-    /// <summary>True if the gateways serve only clients that prove a token.</summary>
-    public bool RequiresProof { get; init; }
+    /// <summary>True if the gateways serve only clients that authenticate with a token.</summary>
+    public bool RequiresToken { get; init; }
 
     /// <summary>Whether Orleans' connections to the gateways use libp2p.</summary>
     public bool UsesLibp2p => Gateways.Any(gateway => IPAddress.TryParse(gateway.Host, out var address) && PeerAddress.IsPeer(address));
@@ -37,7 +37,7 @@ internal sealed record GatewayList(
             var gateways = reply.Gateways.Select(gateway => SiloAddress.FromParsableString(gateway).ToGatewayUri());
             return new GatewayList(reply.Incarnation, reply.TableVersion, [.. gateways], peer, reply.Members, ReadSource(reply.Source))
             {
-                RequiresProof = reply.RequiresProof,
+                RequiresToken = reply.RequiresToken,
             };
         }
         catch (Exception error) when (error is ArgumentException or OverflowException)

@@ -59,7 +59,7 @@ internal sealed class GatewayService(
         {
             Incarnation = group.GetStatus().Incarnation ?? string.Empty,
             TableVersion = MembershipStateTable.ReadVersion(keys, snapshot),
-            RequiresProof = services.GetRequiredService<GatewayAdmission>().RequiresToken,
+            RequiresToken = services.GetRequiredService<GatewayAdmission>().RequiresToken,
         };
         var self = services.GetRequiredService<ILocalSiloDetails>().SiloAddress;
         foreach (var (entry, _) in MembershipStateTable.ReadRows(keys, snapshot))

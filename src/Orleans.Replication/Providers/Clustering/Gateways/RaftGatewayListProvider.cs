@@ -54,7 +54,7 @@ internal sealed partial class RaftGatewayListProvider : IGatewayListProvider
     private readonly AccessClient? _access;
 
     // All three are null outside an Orleans client.
-    private readonly ClientProof? _proof;
+    private readonly ClientAuthentication? _authentication;
     private readonly GatewayConnections? _gateways;
     private readonly GatewayRefresh? _refresh;
 
@@ -73,9 +73,9 @@ internal sealed partial class RaftGatewayListProvider : IGatewayListProvider
         ClientTransportFactory? createTransport = null,
         GatewayConnections? gatewayConnections = null,
         GatewayRefresh? refresh = null,
-        ClientProof? proof = null)
+        ClientAuthentication? authentication = null)
     {
-        _proof = proof;
+        _authentication = authentication;
         _gateways = gatewayConnections;
         _refresh = refresh;
         _createTransport = createTransport ?? Libp2pTransport.CreateClient;
@@ -120,7 +120,7 @@ internal sealed partial class RaftGatewayListProvider : IGatewayListProvider
             await RefreshOverLibp2pAsync(cancellationToken).ConfigureAwait(false);
 
         var list = Volatile.Read(ref _last)!;
-        _proof?.IsRequired = list.RequiresProof;
+        _authentication?.IsRequired = list.RequiresToken;
         return _gateways?.Choose(list.Gateways) ?? [.. list.Gateways];
     }
 

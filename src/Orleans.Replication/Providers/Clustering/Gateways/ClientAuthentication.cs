@@ -13,7 +13,7 @@ namespace Orleans.Replication.Providers.Clustering.Gateways;
 /// without <see cref="GatewayAdmission"/> ignores those bytes, and answers with its own preamble. So no connection attempt fails.
 /// </remarks>
 /// <param name="libp2p">Null unless Orleans' connections use libp2p, which authenticates in the same way.</param>
-internal sealed class ClientProof(IOptions<RaftGatewayListOptions> options, PortHandshakes handshakes, ClientConnections? libp2p = null)
+internal sealed class ClientAuthentication(IOptions<RaftGatewayListOptions> options, PortHandshakes handshakes, ClientConnections? libp2p = null)
     : IDisposable
 {
     private readonly PortIdentity _identity = PortIdentity.Generate();
@@ -23,7 +23,7 @@ internal sealed class ClientProof(IOptions<RaftGatewayListOptions> options, Port
     /// True if the application insists on authentication, or if an authenticated silo has reported that the gateways require it.
     /// The client then sends nothing in plain text, and refuses a gateway that does not authenticate with the same token.
     /// </summary>
-    public bool IsRequired { get => _isRequired || options.Value.InsistsOnProof; set => _isRequired = value; }
+    public bool IsRequired { get => _isRequired || options.Value.InsistsOnAuthentication; set => _isRequired = value; }
 
     private IReadOnlyList<RpcToken> Tokens =>
         field ??= [RpcTokens.OfClient(options.Value.AccessToken, options.Value.PreviousAccessToken, options.Value.GatewayToken)];
@@ -88,7 +88,7 @@ internal sealed class ClientProof(IOptions<RaftGatewayListOptions> options, Port
         if (reply.Failure is { } failure)
             throw new IOException($"The gateway at {PortLog.PeerOf(connection)} has refused this client: {failure.Message}");
         if (Tokens.Accept([reply.Proof], pipe.Peer, pipe.Self) is not null)
-            IsRequired = reply.RequiresProof;
+            IsRequired = reply.RequiresToken;
         else if (IsRequired && hello.Proofs.Count > 0)
             throw NotAuthenticated(connection);
     }

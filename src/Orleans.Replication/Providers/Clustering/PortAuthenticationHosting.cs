@@ -26,8 +26,8 @@ public static partial class RaftReplicationExtensions
     public static IClientBuilder UseGatewayToken(this IClientBuilder builder, string? token = null)
     {
         ArgumentNullException.ThrowIfNull(builder);
-        AddClientProof(builder.Services);
-        builder.Configure<RaftGatewayListOptions>(options => options.InsistsOnProof = true);
+        AddClientAuthentication(builder.Services);
+        builder.Configure<RaftGatewayListOptions>(options => options.InsistsOnAuthentication = true);
         if (token is null)
             return builder;
         ArgumentException.ThrowIfNullOrEmpty(token);
@@ -35,14 +35,14 @@ public static partial class RaftReplicationExtensions
     }
 
     /// <summary>Can be called more than once.</summary>
-    internal static void AddClientProof(IServiceCollection services)
+    internal static void AddClientAuthentication(IServiceCollection services)
     {
-        if (services.Any(descriptor => descriptor.ServiceType == typeof(ClientProof)))
+        if (services.Any(descriptor => descriptor.ServiceType == typeof(ClientAuthentication)))
             return;
         SiloTime.AddTo(services);
         services.AddOptions<RaftGatewayListOptions>().PostConfigure<IServiceProvider>(UseAccessOptions);
-        services.AddSingleton<PortHandshakes>().AddSingleton<ClientProof>();
-        services.AddOptions<ClientConnectionOptions>().PostConfigure<ClientProof>((options, proof) => proof.AddTo(options));
+        services.AddSingleton<PortHandshakes>().AddSingleton<ClientAuthentication>();
+        services.AddOptions<ClientConnectionOptions>().PostConfigure<ClientAuthentication>((options, client) => client.AddTo(options));
     }
 
     /// <summary>A client writes its seeds and its token only once.</summary>
@@ -58,7 +58,7 @@ public static partial class RaftReplicationExtensions
     }
 
     /// <summary>Adds the checks of Orleans' two ports. They run after all that the application has added, such as TLS.</summary>
-    private static void AddPortProofs(IServiceCollection services)
+    private static void AddPortAuthentication(IServiceCollection services)
     {
         services.AddSingleton<PortLog>().AddSingleton<PortHandshakes>().AddSingleton<SiloCredentials>().AddSingleton<GatewayAdmission>();
         services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(provider => provider.GetRequiredService<SiloCredentials>());

@@ -21,7 +21,7 @@ using Orleans.Runtime;
 namespace Orleans.Replication.Tests.Providers.Clustering;
 
 /// <summary>Orleans' two ports, with real sockets. The simulator has the refusals of clients.</summary>
-public sealed class PortProofTests
+public sealed class PortAuthenticationTests
 {
     private const string AccessToken = "the-access-token-of-the-ports";
 
@@ -88,7 +88,7 @@ public sealed class PortProofTests
             Assert.Equal(3, (await client.GetGrain<IManagementGrain>(0).GetRuntimeStatistics(silos)).Length);
         }
 
-        Assert.True(client.ServiceProvider.GetRequiredService<ClientProof>().IsRequired);
+        Assert.True(client.ServiceProvider.GetRequiredService<ClientAuthentication>().IsRequired);
     }
 
     [Fact]
@@ -106,7 +106,7 @@ public sealed class PortProofTests
             await Assert.ThrowsAsync<Runtime.Messaging.ConnectionFailedException>(() => insisting.StartAsync(Cancelled));
 
             using var informed = ClientOf(ports[1], WithAccess).Build();
-            informed.Services.GetRequiredService<ClientProof>().IsRequired = true;
+            informed.Services.GetRequiredService<ClientAuthentication>().IsRequired = true;
             await Assert.ThrowsAsync<Runtime.Messaging.ConnectionFailedException>(() => informed.StartAsync(Cancelled));
         });
 
