@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Reflection;
 using Orleans.Replication.Serialization.Kept;
+using Orleans.Replication.Serialization.Records;
 
 namespace Orleans.Replication.Serialization.Contracts;
 

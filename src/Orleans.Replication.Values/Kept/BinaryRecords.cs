@@ -7,6 +7,7 @@ using System.Reflection;
 using System.Text;
 using Orleans.Replication.Serialization.Binary;
 using Orleans.Replication.Serialization.Classes;
+using Orleans.Replication.Serialization.Records;
 using Orleans.Replication.Serialization.Shapes;
 using Orleans.Serialization.Buffers;
 using Orleans.Serialization.Session;

@@ -1,5 +1,6 @@
 using System.Collections;
 using System.Runtime.CompilerServices;
+using Orleans.Replication.Serialization.Records;
 
 namespace Orleans.Replication.Serialization.Kept;
 

@@ -9,6 +9,7 @@ using Newtonsoft.Json;
 using Newtonsoft.Json.Serialization;
 using Orleans.Replication.Raft.StateMachine;
 using Orleans.Replication.Serialization.Classes;
+using Orleans.Replication.Serialization.Records;
 using JsonProperty = Newtonsoft.Json.Serialization.JsonProperty;
 using JsonSerializer = Newtonsoft.Json.JsonSerializer;
 

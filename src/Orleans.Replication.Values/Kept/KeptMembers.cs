@@ -1,6 +1,7 @@
 using System.Collections;
 using System.Globalization;
 using System.Runtime.CompilerServices;
+using Orleans.Replication.Serialization.Records;
 using Orleans.Transactions;
 
 namespace Orleans.Replication.Serialization.Kept;

@@ -1,4 +1,5 @@
 using System.Runtime.CompilerServices;
+using Orleans.Replication.Serialization.Records;
 
 namespace Orleans.Replication.Serialization.Kept;
 

@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Globalization;
 using Orleans.Replication.Serialization.Classes;
+using Orleans.Replication.Serialization.Records;
 
 namespace Orleans.Replication.Serialization.Kept;
 

@@ -1,3 +1,5 @@
+using Orleans.Replication.Serialization.Records;
+
 namespace Orleans.Replication.Serialization.Kept;
 
 /// <summary>

@@ -1,3 +1,5 @@
+using Orleans.Replication.Serialization.Records;
+
 namespace Orleans.Replication.Serialization.Kept;
 
 /// <summary>The value of a member in an object of a class.</summary>

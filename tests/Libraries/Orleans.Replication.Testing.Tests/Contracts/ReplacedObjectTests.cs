@@ -1,4 +1,5 @@
 using Orleans.Replication.Serialization.Kept;
+using Orleans.Replication.Serialization.Records;
 using static Orleans.Replication.Testing.Tests.Contracts.BookingClasses;
 
 namespace Orleans.Replication.Testing.Tests.Contracts;

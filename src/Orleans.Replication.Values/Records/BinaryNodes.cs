@@ -4,11 +4,12 @@ using System.Numerics;
 using System.Runtime.CompilerServices;
 using System.Text;
 using Orleans.Replication.Serialization.Binary;
+using Orleans.Replication.Serialization.Kept;
 using Orleans.Serialization.Buffers;
 using Orleans.Serialization.Session;
 using Orleans.Serialization.WireProtocol;
 
-namespace Orleans.Replication.Serialization.Kept;
+namespace Orleans.Replication.Serialization.Records;
 
 /// <summary>
 /// Converts between Orleans' binary format and nodes. That format refers to an earlier field by its number, and to an earlier

@@ -3,8 +3,9 @@ using System.Globalization;
 using System.Runtime.CompilerServices;
 using System.Text;
 using System.Text.Json;
+using Orleans.Replication.Serialization.Kept;
 
-namespace Orleans.Replication.Serialization.Kept;
+namespace Orleans.Replication.Serialization.Records;
 
 /// <summary>Converts between JSON and nodes. Names, numbers and dates keep their text.</summary>
 internal static class JsonNodes

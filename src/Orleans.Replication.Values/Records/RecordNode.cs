@@ -1,8 +1,9 @@
 using System.IO.Hashing;
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
+using Orleans.Replication.Serialization.Kept;
 
-namespace Orleans.Replication.Serialization.Kept;
+namespace Orleans.Replication.Serialization.Records;
 
 /// <summary>How a record names a member: JSON by its name, and the binary format by its place.</summary>
 internal readonly record struct MemberKey(string? Name, int Section = 0, uint Id = 0);
