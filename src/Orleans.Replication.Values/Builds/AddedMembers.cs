@@ -1,3 +1,4 @@
+using Orleans.Replication.Serialization.Records;
 using Orleans.Replication.Serialization.Shapes;
 using Orleans.Serialization.Session;
 using Place = (int Section, uint Id);
@@ -13,17 +14,17 @@ internal sealed class AddedMembers(SerializerSessionPool sessions)
     private readonly RecordedTypes _types = new(sessions);
 
     /// <summary>True if the stored value lacks a member of the rewritten one, at any depth. Obsolete ones do not count.</summary>
-    public bool Exist(Type declared, ReadOnlySpan<byte> stored, ReadOnlySpan<byte> rewritten) =>
+    public bool Exist(Type declared, ReadOnlyMemory<byte> stored, ReadOnlyMemory<byte> rewritten) =>
         !MembersIn(declared, rewritten).IsSubsetOf(MembersIn(declared, stored));
 
-    private HashSet<Member> MembersIn(Type declared, ReadOnlySpan<byte> value)
+    private HashSet<Member> MembersIn(Type declared, ReadOnlyMemory<byte> value)
     {
         HashSet<Member> found = [];
-        Collect(WireField.Read(value, sessions), _types.ShapeOf(declared), holder: null, found);
+        Collect(BinaryNodes.Read(value, sessions), _types.ShapeOf(declared), holder: null, found);
         return found;
     }
 
-    private void Collect(WireField field, WireShape? shape, Member? holder, HashSet<Member> found)
+    private void Collect(RecordField field, WireShape? shape, Member? holder, HashSet<Member> found)
     {
         if (field.Members is null)
             return;

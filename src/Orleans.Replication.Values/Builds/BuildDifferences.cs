@@ -3,6 +3,7 @@ using System.Collections.Concurrent;
 using System.Runtime.CompilerServices;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Serialization.Classes;
+using Orleans.Replication.Serialization.Records;
 using Orleans.Replication.Serialization.Shapes;
 using Orleans.Serialization.Session;
 using Orleans.Serialization.TypeSystem;
@@ -93,7 +94,7 @@ internal sealed class BuildDifferences
     private string? FindLoss(Type declared, in ReadOnlySequence<byte> value) =>
         Find(declared, value, IsUsed) is { } lost ? $"It does not have {lost}, and would lose its value." : null;
 
-    private static bool IsUsed(Type _, MemberLayout member, WireField owner) =>
+    private static bool IsUsed(Type _, MemberLayout member, RecordField owner) =>
         owner.Members!.Exists(field => field.Place == member.Place && field.Digest != member.Blank);
 
     private static string? CompareValues(TypeLayout theirs, Type own)
@@ -202,12 +203,12 @@ internal sealed class BuildDifferences
         return false;
     }
 
-    private string? Find(Type declared, in ReadOnlySequence<byte> value, Func<Type, MemberLayout, WireField, bool> matters) =>
+    private string? Find(Type declared, in ReadOnlySequence<byte> value, Func<Type, MemberLayout, RecordField, bool> matters) =>
         _missing.Count > 0 || _lacksTypes
-            ? Find(WireField.Read(value.Whole().Span, _sessions), _shapeOf(declared), matters) : null;
+            ? Find(WireField.Read(value.Whole(), _sessions), _shapeOf(declared), matters) : null;
 
     /// <returns>The first missing class, or missing member that matters, in this field or below it.</returns>
-    private string? Find(WireField field, WireShape? shape, Func<Type, MemberLayout, WireField, bool> matters)
+    private string? Find(RecordField field, WireShape? shape, Func<Type, MemberLayout, RecordField, bool> matters)
     {
         if (field.Members is null)
             return null;

@@ -2,6 +2,7 @@ using System.Buffers;
 using System.Globalization;
 using System.Reflection;
 using Orleans.Replication.Serialization.Classes;
+using Orleans.Replication.Serialization.Records;
 using Orleans.Replication.Serialization.Shapes;
 using Orleans.Serialization.Buffers;
 using Orleans.Serialization.Codecs;
@@ -119,14 +120,14 @@ internal sealed class LayoutWriter(SerializerSessionPool sessions, TypeConverter
         {
             var isObsolete = shape.ObsoletePlaces.Contains(place);
             members[next++] =
-                new(place, name ?? "", Add(member), blanks.Find(blank => blank.Place == place).Digest, isObsolete);
+                new(place, name ?? "", Add(member), blanks.Find(blank => blank.Place == place)?.Digest ?? 0, isObsolete);
         }
 
         return index;
     }
 
     /// <summary>Returns the members of the object that Orleans reads from bytes without any member.</summary>
-    private List<WireField> BlanksOf(WireShape shape)
+    private List<RecordField> BlanksOf(WireShape shape)
     {
         const byte EndSection = (byte)WireType.Extended | (byte)ExtendedWireType.EndBaseFields;
         const byte EndObject = (byte)WireType.Extended | (byte)ExtendedWireType.EndTagDelimited;
@@ -139,7 +140,7 @@ internal sealed class LayoutWriter(SerializerSessionPool sessions, TypeConverter
             var writer = Writer.Create(bytes, writing);
             codec.WriteField(ref writer, 0, shape.Type!, codec.ReadValue(ref reader, reader.ReadFieldHeader()));
             writer.Commit();
-            return WireField.Read(bytes.WrittenSpan, sessions).Members ?? [];
+            return WireField.Read(bytes.WrittenMemory, sessions).Members ?? [];
         }
         catch (Exception error) when (error is not OutOfMemoryException)
         {

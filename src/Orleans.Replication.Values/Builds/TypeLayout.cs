@@ -60,7 +60,7 @@ internal sealed record TypeLayout(string Name, WireKind Kind, int Sections, Memb
 /// <param name="Name">Empty for the items of a collection or a tuple.</param>
 /// <param name="Type">The index of its <see cref="TypeLayout"/>.</param>
 /// <param name="Blank">
-/// The <see cref="WireField.Digest"/> of the value that the caller reads if the member is missing; 0 if that is not known.
+/// The <see cref="Records.RecordField.Digest"/> of the value that the caller reads if the member is missing; 0 if that is not known.
 /// </param>
 /// <param name="IsObsolete">True if it may be lost. A removed member looks like a new one, so a release marks it first.</param>
 internal readonly record struct MemberLayout((int Section, uint Id) Place, string Name, int Type, uint Blank, bool IsObsolete);

@@ -23,6 +23,8 @@ internal sealed partial class JsonRecord(ReadOnlyMemory<byte> bytes, Type type, 
     private JsonDocument? _document;
     private Dictionary<Type, JsonConverter?>? _converters;
 
+    public ReadOnlyMemory<byte> Bytes => bytes;
+
     public Type Type => type;
 
     /// <inheritdoc cref="ExactMark"/>

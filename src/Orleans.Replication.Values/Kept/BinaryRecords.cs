@@ -102,7 +102,7 @@ internal sealed class BinaryRecords(RecordedTypes types, SerializerSessionPool s
 
     public override string? TextOf(RecordNode scalar, Type type)
     {
-        var bits = scalar.Scalar.Span;
+        var bits = scalar.Bytes.Span;
         var reader = Reader.Create(bits, session: null!);
         return (WireShape.KindOf(type), (WireType)scalar.Form) switch
         {

@@ -62,7 +62,7 @@ internal sealed class JsonRecords(JsonSerializerSettings settings) : RecordForma
         }
 
         var list = node.Fields!.Find(field => field.Key.Name == "$values")?.Node ?? node;
-        return list.Form == (byte)JsonTokenType.StartArray ? list.Fields!.ConvertAll(item => new ItemNodes(null, item.Node)) : null;
+        return list is ListNode { Fields: var items } ? items.ConvertAll(item => new ItemNodes(null, item.Node)) : null;
     }
 
     public override string? TextOf(RecordNode scalar, Type type)

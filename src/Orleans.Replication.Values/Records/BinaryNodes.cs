@@ -4,7 +4,6 @@ using System.Numerics;
 using System.Runtime.CompilerServices;
 using System.Text;
 using Orleans.Replication.Serialization.Binary;
-using Orleans.Replication.Serialization.Kept;
 using Orleans.Serialization.Buffers;
 using Orleans.Serialization.Session;
 using Orleans.Serialization.WireProtocol;
@@ -27,21 +26,23 @@ internal static class BinaryNodes
     /// <summary>The encoded 0, which as a reference means null.</summary>
     private static readonly byte[] Zero = [1];
 
-    /// <summary>Reads the value at the start of some bytes.</summary>
+    /// <summary>Reads the value at the start of some bytes. It accepts the references of any codec.</summary>
+    public static RecordField Read(ReadOnlyMemory<byte> bytes, SerializerSessionPool sessions) => new Parser(bytes).ReadRoot(sessions);
+
+    /// <summary>Like <see cref="Read"/>, for a value that is written again.</summary>
     /// <returns>Also the bytes of the value, and the header and the type of each name in their order.</returns>
     /// <exception cref="InvalidDataException">A codec has not numbered its fields as Orleans does.</exception>
     public static (RecordNode Root, int Length, List<(string Header, Type? Type)> Names) Parse(
         ReadOnlyMemory<byte> bytes, SerializerSessionPool sessions)
     {
-        using var session = sessions.GetSession();
-        var reader = Reader.Create(bytes.Span, session);
         var parser = new Parser(bytes);
-        var (field, header) = parser.ReadHeader(ref reader);
-        parser.RootHeader = header;
-        return (parser.Read(ref reader, field), (int)reader.Position, parser.Names);
+        var root = parser.ReadRoot(sessions).Node;
+        return parser.IsIrregular
+            ? throw new InvalidDataException("A codec of the application has written an irregular reference.")
+            : (root, parser.Length, parser.Names);
     }
 
-    /// <param name="resolve">See <see cref="RecordFormat.Write"/>.</param>
+    /// <param name="resolve">Returns the node to write in place of a node.</param>
     /// <returns>The header of each name that was written, in their order.</returns>
     public static List<string> Write(RecordNode root, Func<RecordNode, RecordNode> resolve, IBufferWriter<byte> bytes)
     {
@@ -58,9 +59,24 @@ internal static class BinaryNodes
 
         public List<(string Header, Type? Type)> Names { get; } = [];
 
-        public string? RootHeader { get; set; }
+        public string? RootHeader { get; private set; }
 
-        public (Field Field, string? Header) ReadHeader(ref Reader<SpanReaderInput> reader)
+        public int Length { get; private set; }
+
+        /// <summary>True if a reference leads to something that Orleans never shares.</summary>
+        public bool IsIrregular { get; private set; }
+
+        public RecordField ReadRoot(SerializerSessionPool sessions)
+        {
+            using var session = sessions.GetSession();
+            var reader = Reader.Create(bytes.Span, session);
+            (var field, RootHeader) = ReadHeader(ref reader);
+            var root = ReadField(ref reader, field, key: default, RootHeader);
+            Length = (int)reader.Position;
+            return root;
+        }
+
+        private (Field Field, string? Header) ReadHeader(ref Reader<SpanReaderInput> reader)
         {
             var start = (int)reader.Position;
             var field = ClassNames.ReadHeader(ref reader);
@@ -69,21 +85,35 @@ internal static class BinaryNodes
             var rest = Reader.Create(bytes.Span[start..], reader.Session);
             if (new Tag(rest.ReadByte()).HasExtendedFieldId)
                 rest.ReadVarUInt32();
+
+            // Orleans has refused a number without a name.
             if (field.SchemaType == SchemaType.Referenced)
-                return (field, Names.ElementAtOrDefault((int)rest.ReadVarUInt32() - 1).Header ?? throw Irregular());
+                return (field, Names[(int)rest.ReadVarUInt32() - 1].Header);
             var header = (char)field.SchemaType + Encoding.Latin1.GetString(bytes.Span[(start + (int)rest.Position)..(int)reader.Position]);
             if (field.SchemaType == SchemaType.Encoded)
                 Names.Add((header, field.FieldType));
             return (field, header);
         }
 
-        public RecordNode Read(ref Reader<SpanReaderInput> reader, Field field)
+        private RecordField ReadField(ref Reader<SpanReaderInput> reader, Field field, MemberKey key, string? header)
         {
             RuntimeHelpers.EnsureSufficientExecutionStack();
-            if (field.WireType == WireType.Reference)
-                return ReadReference(reader.ReadVarUInt32());
-            if (field.WireType == WireType.TagDelimited)
-                return ReadObject(ref reader, field);
+            if (field.WireType != WireType.Reference)
+                return new(key, field.WireType == WireType.TagDelimited ? ReadObject(ref reader, field) : ReadScalar(ref reader, field), header);
+            _fields.Add(null);
+            var number = reader.ReadVarUInt32();
+            if (number == 0)
+                return new(key, CreateNull(), header);
+            var target = _fields.ElementAtOrDefault((int)number) ?? CreateNull();
+            IsIrregular |= (WireType)target.Form is not (WireType.TagDelimited or WireType.LengthPrefixed);
+            target.Uses++;
+            return new(key, target, header) { IsReference = true };
+        }
+
+        private ScalarNode CreateNull() => new(this, (byte)WireType.Reference) { Bytes = Zero, IsBlank = true };
+
+        private ScalarNode ReadScalar(ref Reader<SpanReaderInput> reader, Field field)
+        {
             var start = (int)reader.Position;
             Nesting.SkipValue(ref reader, field.WireType);
             var bits = bytes[start..(int)reader.Position];
@@ -95,28 +125,14 @@ internal static class BinaryNodes
                 WireType.LengthPrefixed => !bits.Span[1..].ContainsAnyExcept((byte)0),
                 _ => !bits.Span.ContainsAnyExcept((byte)0),
             };
-            var node = new RecordNode(this, (byte)field.WireType) { Scalar = bits, IsBlank = isBlank };
+            var node = new ScalarNode(this, (byte)field.WireType) { Bytes = bits, IsBlank = isBlank, NamedType = field.FieldType };
             _fields.Add(node);
             return node;
         }
 
-        private static InvalidDataException Irregular() => new("A codec of the application has written an irregular reference.");
-
-        private RecordNode ReadReference(uint number)
+        private ObjectNode ReadObject(ref Reader<SpanReaderInput> reader, Field field)
         {
-            _fields.Add(null);
-            if (number == 0)
-                return new(this, (byte)WireType.Reference) { Scalar = Zero, IsBlank = true };
-            if (number >= _fields.Count
-                || _fields[(int)number] is not { Form: (byte)WireType.TagDelimited or (byte)WireType.LengthPrefixed } target)
-                throw Irregular();
-            target.Uses++;
-            return target;
-        }
-
-        private RecordNode ReadObject(ref Reader<SpanReaderInput> reader, Field field)
-        {
-            var node = new RecordNode(this, (byte)field.WireType) { Fields = [], NamedType = field.FieldType };
+            var node = new ObjectNode(this, (byte)field.WireType) { NamedType = field.FieldType };
             _fields.Add(node);
             var id = 0u;
             while (ReadHeader(ref reader) is { Field.IsEndObject: false } next)
@@ -129,7 +145,7 @@ internal static class BinaryNodes
                 }
 
                 id += next.Field.FieldIdDelta;
-                node.Fields.Add(new(new(Name: null, node.Sections - 1, id), Read(ref reader, next.Field), next.Header));
+                node.Fields.Add(ReadField(ref reader, next.Field, new(Name: null, node.Sections - 1, id), next.Header));
             }
 
             node.IsBlank = node.Fields.TrueForAll(inner => inner.Node.IsBlank);
@@ -159,17 +175,17 @@ internal static class BinaryNodes
 
             _numbers[node] = _lastNumber;
             WriteHeader((WireType)node.Form, header, idDelta);
-            if (node.Fields is null)
-                bytes.Write(node.Scalar.Span);
+            if (node is ObjectNode owner)
+                WriteFields(owner);
             else
-                WriteFields(node);
+                bytes.Write(node.Bytes.Span);
         }
 
-        private void WriteFields(RecordNode node)
+        private void WriteFields(ObjectNode node)
         {
             var section = 0;
             var id = 0u;
-            foreach (var field in node.Fields!.OrderBy(field => (field.Key.Section, field.Key.Id)))
+            foreach (var field in node.Fields.OrderBy(field => (field.Key.Section, field.Key.Id)))
             {
                 for (; section < field.Key.Section; section++, id = 0)
                     bytes.Write([EndOfSection]);

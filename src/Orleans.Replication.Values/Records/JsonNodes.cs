@@ -3,7 +3,6 @@ using System.Globalization;
 using System.Runtime.CompilerServices;
 using System.Text;
 using System.Text.Json;
-using Orleans.Replication.Serialization.Kept;
 
 namespace Orleans.Replication.Serialization.Records;
 
@@ -15,14 +14,18 @@ internal static class JsonNodes
 
     public static Utf8JsonReader Open(ReadOnlySpan<byte> json) => new(json[StartOf(json)..], Lenient);
 
+    /// <summary>Reads JSON as it stands: <c>$id</c> and <c>$ref</c> are members like any other.</summary>
+    /// <remarks>A name with half a character has only its <see cref="RecordField.Header"/>.</remarks>
+    /// <exception cref="JsonException">It is not standard JSON.</exception>
+    public static RecordNode Read(ReadOnlyMemory<byte> json) => new Parser(json[StartOf(json.Span)..], resolves: false).ReadRoot();
+
+    /// <summary>Like <see cref="Read"/>, but resolves the references.</summary>
     /// <exception cref="InvalidDataException">It is not standard JSON.</exception>
     public static RecordNode Parse(ReadOnlyMemory<byte> json)
     {
         try
         {
-            var reader = Open(json.Span);
-            reader.Read();
-            return new Parser(json[StartOf(json.Span)..]).Read(ref reader);
+            return new Parser(json[StartOf(json.Span)..], resolves: true).ReadRoot();
         }
         catch (Exception error) when (error is JsonException or InvalidOperationException)
         {
@@ -31,29 +34,54 @@ internal static class JsonNodes
         }
     }
 
-    /// <summary>Writes each object with an <c>$id</c> in its first place, and as a <c>$ref</c> afterwards.</summary>
-    /// <param name="resolve">See <see cref="RecordFormat.Write"/>.</param>
+    /// <summary>Writes JSON without white space. An object with an <see cref="ObjectNode.Id"/> is a <c>$ref</c> after its first place.</summary>
+    /// <param name="resolve">Returns the node to write in place of a node.</param>
     public static byte[] Write(RecordNode root, Func<RecordNode, RecordNode> resolve)
     {
         var writer = new Writer(root, resolve);
-        writer.Write(root);
+        writer.Write(resolve(root));
         return writer.Bytes.WrittenSpan.ToArray();
     }
 
+    /// <summary>Returns a node that is written as this JSON.</summary>
+    public static RecordNode Verbatim(byte[] json) => new ScalarNode(json, (byte)JsonTokenType.None) { Bytes = json };
+
+    public static RecordNode Verbatim(string json) => Verbatim(Encoding.UTF8.GetBytes(json));
+
     /// <summary>Returns the name of a field as a text of JSON.</summary>
     public static RecordNode NameOf(RecordField field) =>
-        new(field.Node.Source, (byte)JsonTokenType.String) { Scalar = Encoding.UTF8.GetBytes($"\"{field.Header}\"") };
+        new ScalarNode(field.Node.Source, (byte)JsonTokenType.String) { Bytes = Encoding.UTF8.GetBytes($"\"{field.Header}\"") };
 
-    /// <returns>Null unless the node is a text or a number.</returns>
+    public static bool IsText(RecordNode node) => node.Form == (byte)JsonTokenType.String;
+
+    /// <returns>Null unless the node is a number, or a text with whole characters.</returns>
     public static string? TextOf(RecordNode node)
     {
-        if (node.Form is not ((byte)JsonTokenType.String or (byte)JsonTokenType.Number))
-            return null;
-        var reader = Open(node.Scalar.Span);
+        if (!IsText(node))
+            return node.Form == (byte)JsonTokenType.Number ? Encoding.UTF8.GetString(node.Bytes.Span) : null;
+        var reader = Open(node.Bytes.Span);
         reader.Read();
+        return TryGetString(ref reader);
+    }
+
+    /// <summary>Returns the text of a member, such as <c>$type</c>; null if the node has no such text.</summary>
+    public static string? TextOf(RecordNode node, string name) =>
+        node.Fields?.FindLast(field => field.Key.Name == name) is { Node: var value } && IsText(value) ? TextOf(value) : null;
+
+    /// <summary>Counts the <c>$id</c> and the <c>$type</c> that begin an object. Later, the same names are keys of a dictionary.</summary>
+    public static int CountMetadata(ObjectNode node)
+    {
+        var count = Has(0, "$id") ? 1 : 0;
+        return Has(count, "$type") ? count + 1 : count;
+
+        bool Has(int position, string name) => node.Fields.ElementAtOrDefault(position) is { } field && field.Key.Name == name && IsText(field.Node);
+    }
+
+    private static string? TryGetString(ref Utf8JsonReader reader)
+    {
         try
         {
-            return reader.TokenType == JsonTokenType.String ? reader.GetString() : Encoding.UTF8.GetString(node.Scalar.Span);
+            return reader.GetString();
         }
         catch (InvalidOperationException)
         {
@@ -73,48 +101,52 @@ internal static class JsonNodes
     };
 
     /// <summary>The source of the nodes of one record.</summary>
-    private sealed class Parser(ReadOnlyMemory<byte> json)
+    private sealed class Parser(ReadOnlyMemory<byte> json, bool resolves)
     {
         private readonly Dictionary<string, RecordNode> _ids = [];
 
         /// <summary>The highest <c>$id</c> that is a number.</summary>
         public long LastId { get; private set; }
 
-        public RecordNode Read(ref Utf8JsonReader reader)
+        public RecordNode ReadRoot()
+        {
+            var reader = Open(json.Span);
+            reader.Read();
+            return Read(ref reader);
+        }
+
+        private RecordNode Read(ref Utf8JsonReader reader)
         {
             RuntimeHelpers.EnsureSufficientExecutionStack();
             var token = reader.TokenType;
-            if (token is not (JsonTokenType.StartObject or JsonTokenType.StartArray))
+            var start = (int)reader.TokenStartIndex;
+            RecordNode node = token switch
             {
-                var text = json[(int)reader.TokenStartIndex..(int)reader.BytesConsumed];
-                return new(this, (byte)token) { Scalar = text, IsBlank = IsBlank(token, reader.ValueSpan) };
+                JsonTokenType.StartObject => new ObjectNode(this, (byte)token),
+                JsonTokenType.StartArray => new ListNode(this, (byte)token),
+                _ => new ScalarNode(this, (byte)token),
+            };
+            while (node is not ScalarNode && reader.Read() && reader.TokenType is not (JsonTokenType.EndObject or JsonTokenType.EndArray))
+            {
+                if (node is ObjectNode owner)
+                    ReadMember(ref reader, owner);
+                else
+                    node.Fields!.Add(ReadField(ref reader, name: null, header: null));
             }
 
-            var node = new RecordNode(this, (byte)token) { Fields = [] };
-            while (reader.Read() && reader.TokenType is not (JsonTokenType.EndObject or JsonTokenType.EndArray))
-                ReadField(ref reader, node);
-            if (node is { Id: null, Fields: [{ Key.Name: "$ref" } only] } && _ids.TryGetValue(TextOf(only.Node) ?? "", out var target))
-            {
-                target.Uses++;
-                return target;
-            }
-
-            node.IsBlank = node.Fields.TrueForAll(field => field.Key.Name == "$values" ? field.Node.IsBlank : field.Key.Name is ['$', ..]);
+            node.Bytes = json[start..(int)reader.BytesConsumed];
+            node.IsBlank = node.Fields?.TrueForAll(field => field.Key.Name == "$values" ? field.Node.IsBlank : field.Key.Name is ['$', ..])
+                ?? IsBlank(token, reader.ValueSpan);
             return node;
         }
 
-        private void ReadField(ref Utf8JsonReader reader, RecordNode owner)
+        private void ReadMember(ref Utf8JsonReader reader, ObjectNode owner)
         {
-            if (reader.TokenType != JsonTokenType.PropertyName)
-            {
-                owner.Fields!.Add(new(default, Read(ref reader), Header: null));
-                return;
-            }
-
-            var name = reader.GetString()!;
-            var escaped = reader.ValueIsEscaped ? Encoding.UTF8.GetString(reader.ValueSpan) : name;
+            var name = resolves ? reader.GetString() : TryGetString(ref reader);
+            var escaped = reader.ValueIsEscaped || name is null ? Encoding.UTF8.GetString(reader.ValueSpan) : name;
             reader.Read();
-            if (name == "$id" && owner is { Id: null, Fields: [] } && reader is { TokenType: JsonTokenType.String, ValueIsEscaped: false })
+            if (resolves && name == "$id" && owner is { Id: null, Fields: [] }
+                && reader is { TokenType: JsonTokenType.String, ValueIsEscaped: false })
             {
                 owner.Id = reader.GetString()!;
                 _ids[owner.Id] = owner;
@@ -123,7 +155,16 @@ internal static class JsonNodes
                 return;
             }
 
-            owner.Fields!.Add(new(new(name), Read(ref reader), escaped));
+            owner.Fields.Add(ReadField(ref reader, name, escaped));
+        }
+
+        private RecordField ReadField(ref Utf8JsonReader reader, string? name, string? header)
+        {
+            var node = Read(ref reader);
+            if (node is not ObjectNode { Id: null, Fields: [{ Key.Name: "$ref" } only] } || !_ids.TryGetValue(TextOf(only.Node) ?? "", out var target))
+                return new(new(name), node, header);
+            target.Uses++;
+            return new(new(name), target, header) { IsReference = true };
         }
     }
 
@@ -138,37 +179,40 @@ internal static class JsonNodes
         public void Write(RecordNode node)
         {
             RuntimeHelpers.EnsureSufficientExecutionStack();
-            if (node.Fields is null)
+            switch (node)
             {
-                Bytes.Write(node.Scalar.Span);
-                return;
+                case ScalarNode:
+                    Bytes.Write(node.Bytes.Span);
+                    break;
+                case ListNode list:
+                    WriteFields("[", list.Fields, "]");
+                    break;
+                case ObjectNode { Id: null } owner:
+                    WriteFields("{", owner.Fields, "}");
+                    break;
+                case ObjectNode when _written.TryGetValue(node, out var id):
+                    Add($$"""{"$ref":"{{id}}"}""");
+                    break;
+                case ObjectNode owner:
+                    var keepsId = node.Source == root.Source || !owner.Id.All(char.IsAsciiDigit);
+                    _written[node] = keepsId ? owner.Id : (++_lastId).ToString(CultureInfo.InvariantCulture);
+                    WriteFields($"{{\"$id\":\"{_written[node]}\"{(owner.Fields is [] ? "" : ",")}", owner.Fields, "}");
+                    break;
             }
+        }
 
-            if (_written.TryGetValue(node, out var id))
-            {
-                Add($$"""{"$ref":"{{id}}"}""");
-                return;
-            }
-
-            var isArray = node.Form == (byte)JsonTokenType.StartArray;
-            Add(isArray ? "[" : "{");
+        private void WriteFields(string start, List<RecordField> fields, string end)
+        {
+            Add(start);
             var separator = "";
-            if (node.Id is not null)
+            foreach (var field in fields)
             {
-                var keepsId = node.Source == root.Source || !node.Id.All(char.IsAsciiDigit);
-                _written[node] = keepsId ? node.Id : (++_lastId).ToString(CultureInfo.InvariantCulture);
-                Add($"\"$id\":\"{_written[node]}\"");
-                separator = ",";
-            }
-
-            foreach (var field in node.Fields)
-            {
-                Add(isArray ? separator : $"{separator}\"{field.Header}\":");
+                Add(field.Header is null ? separator : $"{separator}\"{field.Header}\":");
                 Write(resolve(field.Node));
                 separator = ",";
             }
 
-            Add(isArray ? "]" : "}");
+            Add(end);
         }
 
         private void Add(string text) => Encoding.UTF8.GetBytes(text, Bytes);

@@ -1,7 +1,6 @@
-using System.Buffers;
 using System.Globalization;
-using System.Runtime.InteropServices;
 using System.Text.Json;
+using Orleans.Replication.Serialization.Records;
 
 namespace Orleans.Replication.Data;
 
@@ -17,10 +16,17 @@ internal static class MemberOrder
         var sortsByIds = HasEarlyReference(json.Span);
         if (!(sortsByIds || HasLateMetadata(json.Span)) || HasRepeatedMetadata(json))
             return default;
-        using var document = JsonComparison.Parse(json);
-        var ordered = new ArrayBufferWriter<byte>(json.Length);
-        Write(document.RootElement, sortsByIds, ordered);
-        return ordered.WrittenMemory;
+        return JsonNodes.Write(JsonNodes.Read(json), Sort);
+
+        RecordNode Sort(RecordNode node)
+        {
+            if (node is not ObjectNode { Fields: var members })
+                return node;
+            var sorted = members.OrderByDescending(IsId).ThenByDescending(IsMetadata).ThenBy(member => sortsByIds ? PlaceOf(member) : 0).ToList();
+            members.Clear();
+            members.AddRange(sorted);
+            return node;
+        }
     }
 
     /// <summary>True if <c>$id</c> or <c>$type</c> follows another member.</summary>
@@ -44,12 +50,8 @@ internal static class MemberOrder
     }
 
     /// <summary>True if an object has <c>$id</c> or <c>$type</c> twice.</summary>
-    public static bool HasRepeatedMetadata(ReadOnlyMemory<byte> json)
-    {
-        using var document = JsonComparison.Parse(json);
-        return ObjectsIn(document.RootElement).Any(
-            one => one.EnumerateObject().Where(IsMetadata).CountBy(member => member.Name).Any(name => name.Value > 1));
-    }
+    public static bool HasRepeatedMetadata(ReadOnlyMemory<byte> json) => JsonNodes.Read(json).Walk().OfType<ObjectNode>()
+        .Any(one => one.Fields.Where(IsMetadata).CountBy(member => member.Header!).Any(name => name.Value > 1));
 
     private static bool HasEarlyReference(ReadOnlySpan<byte> json)
     {
@@ -79,55 +81,13 @@ internal static class MemberOrder
 
     private static bool IsMetadata(ReadOnlySpan<byte> name) => name.SequenceEqual("$id"u8) || name.SequenceEqual("$type"u8);
 
-    private static bool IsMetadata(JsonProperty member) => IsMetadata(JsonMarshal.GetRawUtf8PropertyName(member));
+    private static bool IsMetadata(RecordField member) => member.Header is "$id" or "$type";
 
-    private static bool IsId(JsonProperty member) => JsonMarshal.GetRawUtf8PropertyName(member).SequenceEqual("$id"u8);
+    private static bool IsId(RecordField member) => member.Header is "$id";
 
-    private static IEnumerable<JsonElement> ObjectsIn(JsonElement value) => value.ValueKind switch
-    {
-        JsonValueKind.Object => value.EnumerateObject().SelectMany(member => ObjectsIn(member.Value)).Prepend(value),
-        JsonValueKind.Array => value.EnumerateArray().SelectMany(ObjectsIn),
-        _ => [],
-    };
-
-    /// <summary>
-    /// The serializer has numbered the objects as it wrote them. So any id inside a member gives its former place.
-    /// </summary>
-    private static long PlaceOf(JsonProperty member) => ObjectsIn(member.Value)
-        .SelectMany(one => one.EnumerateObject().Where(IsId))
-        .Select(id => ParseId(JsonMarshal.GetRawUtf8Value(id.Value)))
+    /// <summary>The serializer has numbered the objects as it wrote them. So any id inside a member gives its former place.</summary>
+    private static long PlaceOf(RecordField member) => member.Node.Walk().OfType<ObjectNode>()
+        .SelectMany(one => one.Fields.Where(IsId))
+        .Select(id => ParseId(id.Node.Bytes.Span))
         .FirstOrDefault() ?? long.MaxValue;
-
-    private static void Write(JsonElement value, bool sortsByIds, ArrayBufferWriter<byte> output)
-    {
-        if (value.ValueKind == JsonValueKind.Object)
-        {
-            var members = value.EnumerateObject().OrderByDescending(IsId).ThenByDescending(IsMetadata);
-            output.Write("{"u8);
-            foreach (var (index, member) in (sortsByIds ? members.ThenBy(PlaceOf) : members).Index())
-            {
-                output.Write(index == 0 ? "\""u8 : ",\""u8);
-                output.Write(JsonMarshal.GetRawUtf8PropertyName(member));
-                output.Write("\":"u8);
-                Write(member.Value, sortsByIds, output);
-            }
-
-            output.Write("}"u8);
-        }
-        else if (value.ValueKind == JsonValueKind.Array)
-        {
-            output.Write("["u8);
-            foreach (var (index, item) in value.EnumerateArray().Index())
-            {
-                output.Write(index == 0 ? [] : ","u8);
-                Write(item, sortsByIds, output);
-            }
-
-            output.Write("]"u8);
-        }
-        else
-        {
-            output.Write(JsonMarshal.GetRawUtf8Value(value));
-        }
-    }
 }

@@ -1,7 +1,9 @@
 using System.IO.Hashing;
 using System.Runtime.InteropServices;
+using System.Text;
 using System.Text.Json;
 using Orleans.Replication.Serialization.Json;
+using Orleans.Replication.Serialization.Records;
 
 namespace Orleans.Replication.Data;
 
@@ -17,8 +19,8 @@ internal enum ValueShape
 }
 
 /// <summary>
-/// A JSON value as its grain sees it: without the <c>$id</c>, <c>$type</c>, <c>$values</c> and <c>$ref</c> of Orleans' serializer,
-/// and without the <see cref="ExactMark"/>. An object with several references is one node. There are no cycles.
+/// A view of stored JSON as its grain sees it: without the <c>$id</c>, <c>$type</c>, <c>$values</c> and <c>$ref</c> of Orleans'
+/// serializer, and without the <see cref="ExactMark"/>. An object with several references is one node. There are no cycles.
 /// </summary>
 internal sealed class ValueTree
 {
@@ -59,11 +61,10 @@ internal sealed class ValueTree
     public ulong Hash { get; }
 
     /// <exception cref="InvalidOperationException">A text has half of a surrogate pair.</exception>
-    public static ValueTree Of(ReadOnlyMemory<byte> json)
-    {
-        using var document = JsonDocument.Parse(json, new JsonDocumentOptions { MaxDepth = 1100 });
-        return new Reader().Read(document.RootElement, depth: 0);
-    }
+    public static ValueTree Of(ReadOnlyMemory<byte> json) => Of(JsonNodes.Read(json));
+
+    /// <inheritdoc cref="Of(ReadOnlyMemory{byte})"/>
+    public static ValueTree Of(RecordNode stored) => new Reader().Read(stored, depth: 0);
 
     public static ValueTree OfText(string text) => new(ValueShape.Text, text, type: null, [], []);
 
@@ -97,46 +98,42 @@ internal sealed class ValueTree
         private readonly Dictionary<string, ValueTree> _complete = [];
         private readonly Dictionary<string, int> _depths = [];
 
-        public ValueTree Read(JsonElement value, int depth) => value.ValueKind switch
+        public ValueTree Read(RecordNode value, int depth) => value switch
         {
-            JsonValueKind.Object => ReadObject(value, depth),
-            JsonValueKind.Array => OfItems([.. value.EnumerateArray().Select(item => Read(item, depth + 1))]),
-            JsonValueKind.String => OfText(value.GetString()!),
-            _ => OfLiteral(value.GetRawText()),
+            ObjectNode owner => ReadObject(owner, depth),
+            ListNode list => OfItems([.. list.Fields.Select(item => Read(item.Node, depth + 1))]),
+            ScalarNode when JsonNodes.IsText(value) => OfText(Whole(JsonNodes.TextOf(value))),
+            ScalarNode => OfLiteral(Encoding.UTF8.GetString(value.Bytes.Span)),
         };
 
-        private ValueTree ReadObject(JsonElement value, int depth)
+        private static string Whole(string? text) => text ?? throw new InvalidOperationException("A text has half of a surrogate pair.");
+
+        private ValueTree ReadObject(ObjectNode value, int depth)
         {
-            string? id = null;
-            string? type = null;
-            OrderedDictionary<string, JsonElement> members = [];
-            foreach (var member in value.EnumerateObject())
+            var metadata = value.Fields[..JsonNodes.CountMetadata(value)].ToDictionary(one => one.Key.Name!, one => JsonNodes.TextOf(one.Node));
+            OrderedDictionary<string, RecordNode> members = [];
+            foreach (var (key, node, _) in value.Fields.Skip(metadata.Count))
             {
-                // Metadata comes first. After that, the same names are keys of a dictionary.
-                var mayBeMetadata = members.Count == 0 && member.Value.ValueKind == JsonValueKind.String;
-                if (mayBeMetadata && id is null && type is null && member.NameEquals("$id"u8))
-                    id = member.Value.GetString();
-                else if (mayBeMetadata && type is null && member.NameEquals("$type"u8))
-                    type = member.Value.GetString();
-                else if (member.Value.ValueKind != JsonValueKind.True || !member.NameEquals(ExactMark.Name))
-                    members[member.Name] = member.Value;
+                if (key.Name != ExactMark.Name || node.Form != (byte)JsonTokenType.True)
+                    members[Whole(key.Name)] = node;
             }
 
+            var id = metadata.GetValueOrDefault("$id");
             if (id is not null)
                 _depths[id] = depth;
-            var read = ReadMembers(members, type, depth);
+            var read = ReadMembers(members, metadata.GetValueOrDefault("$type"), depth);
             if (id is not null)
                 _complete[id] = read;
             return read;
         }
 
-        private ValueTree ReadMembers(OrderedDictionary<string, JsonElement> members, string? type, int depth)
+        private ValueTree ReadMembers(OrderedDictionary<string, RecordNode> members, string? type, int depth)
         {
             if (members.Count == 1 && members.GetAt(0) is var (name, only))
             {
                 if (name is "$values" or "$value")
                     return Read(only, depth);
-                if (name == "$ref" && only.ValueKind == JsonValueKind.String && Follow(only.GetString()!, depth) is { } target)
+                if (name == "$ref" && JsonNodes.IsText(only) && Follow(Whole(JsonNodes.TextOf(only)), depth) is { } target)
                     return target;
             }
 

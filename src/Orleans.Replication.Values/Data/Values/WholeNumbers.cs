@@ -1,7 +1,6 @@
 using System.Globalization;
-using System.Runtime.InteropServices;
-using System.Text;
 using System.Text.Json;
+using Orleans.Replication.Serialization.Records;
 
 namespace Orleans.Replication.Data;
 
@@ -27,11 +26,10 @@ internal sealed class WholeNumbers(Func<ReadOnlyMemory<byte>, CancellationToken,
     {
         if (!HasAny(json.Span))
             return json;
-        using var document = JsonComparison.Parse(json);
-        List<Number> numbers = [];
-        Find(json.Span, document.RootElement, "", numbers);
-        var unknown = numbers.Select(number => number.Member)
-            .Where(member => !_needsInteger.ContainsKey(member)).Distinct().ToList();
+        var root = JsonNodes.Read(json);
+        Dictionary<RecordNode, Number> numbers = [];
+        Find(root, "", numbers);
+        var unknown = numbers.Values.Select(number => number.Member).Where(member => !_needsInteger.ContainsKey(member)).Distinct().ToList();
         if (unknown.Count > 0 && await canRead(json, cancellationToken).ConfigureAwait(false))
         {
             unknown.ForEach(member => _needsInteger[member] = false);
@@ -48,9 +46,13 @@ internal sealed class WholeNumbers(Func<ReadOnlyMemory<byte>, CancellationToken,
 
         ValueTask<bool> CanReadAsync(string? except) => canRead(Rewrite(except), cancellationToken);
 
-        byte[] Rewrite(string? except) => Replace(
-            json.Span, numbers.Where(
-                number => number.Member != except && _needsInteger.GetValueOrDefault(number.Member, true)));
+        // A value that needs no change keeps its bytes.
+        ReadOnlyMemory<byte> Rewrite(string? except)
+        {
+            var integers = numbers.Where(one => one.Value.Member != except && _needsInteger.GetValueOrDefault(one.Value.Member, true))
+                .ToDictionary(one => one.Key, one => JsonNodes.Verbatim(one.Value.Integer.ToString(CultureInfo.InvariantCulture)));
+            return integers.Count == 0 ? json : JsonNodes.Write(root, node => integers.GetValueOrDefault(node, node));
+        }
     }
 
     private static bool HasAny(ReadOnlySpan<byte> json)
@@ -79,44 +81,17 @@ internal sealed class WholeNumbers(Func<ReadOnlyMemory<byte>, CancellationToken,
         return value == 0 && digits.ContainsAnyInRange((byte)'1', (byte)'9') ? null : (Int128)value;
     }
 
-    private static void Find(ReadOnlySpan<byte> json, JsonElement value, string member, List<Number> found)
+    private static void Find(RecordNode value, string member, Dictionary<RecordNode, Number> found)
     {
-        switch (value.ValueKind)
-        {
-            case JsonValueKind.Number when JsonMarshal.GetRawUtf8Value(value) is var text && AsInteger(text) is { } integer:
-                _ = json.Overlaps(text, out var start);
-                found.Add(new(member, start, text.Length, integer));
-                break;
-            case JsonValueKind.Array:
-                foreach (var item in value.EnumerateArray())
-                    Find(json, item, member, found);
-                break;
-            case JsonValueKind.Object:
-                // Two subclasses can have members of one name.
-                var owner = value.TryGetProperty("$type"u8, out var type) ? member + type.GetRawText() : member;
-                foreach (var inner in value.EnumerateObject())
-                {
-                    var name = Encoding.UTF8.GetString(JsonMarshal.GetRawUtf8PropertyName(inner));
-                    Find(json, inner.Value, $"{owner}.{name}", found);
-                }
+        if (value.Form == (byte)JsonTokenType.Number && AsInteger(value.Bytes.Span) is { } integer)
+            found[value] = new(member, integer);
 
-                break;
-        }
-    }
-
-    private static byte[] Replace(ReadOnlySpan<byte> json, IEnumerable<Number> numbers)
-    {
-        var (result, copied) = (new List<byte>(json.Length), 0);
-        foreach (var (_, start, length, integer) in numbers)
-        {
-            result.AddRange(json[copied..start]);
-            result.AddRange(Encoding.UTF8.GetBytes(integer.ToString(CultureInfo.InvariantCulture)));
-            copied = start + length;
-        }
-
-        return [.. result, .. json[copied..]];
+        // Two subclasses can have members of one name.
+        var owner = member + JsonNodes.TextOf(value, "$type");
+        foreach (var inner in value.Fields ?? [])
+            Find(inner.Node, value is ListNode ? member : $"{owner}.{inner.Header}", found);
     }
 
     /// <param name="Member">Its path, without the positions in arrays.</param>
-    private readonly record struct Number(string Member, int Start, int Length, Int128 Integer);
+    private readonly record struct Number(string Member, Int128 Integer);
 }

@@ -1,7 +1,6 @@
 using System.IO.Hashing;
 using System.Runtime.InteropServices;
-using Orleans.Replication.Serialization.Binary;
-using Orleans.Serialization.Buffers;
+using Orleans.Replication.Serialization.Records;
 using Orleans.Serialization.Session;
 using Orleans.Serialization.WireProtocol;
 
@@ -13,37 +12,22 @@ namespace Orleans.Replication.Data;
 /// </summary>
 internal static class WireDigest
 {
-    public static long Of(ReadOnlySpan<byte> value, SerializerSessionPool sessions)
-    {
-        using var session = sessions.GetSession();
-        var reader = Reader.Create(value, session);
-        return Read(ref reader, ClassNames.ReadHeader(ref reader), value, [default], depth: 1).Hash;
-    }
+    public static long Of(ReadOnlyMemory<byte> value, SerializerSessionPool sessions) =>
+        Of(BinaryNodes.Read(value, sessions), [], depth: 1).Hash;
 
     /// <summary>Returns a hash of the ids that lead to each field which is not null. The items of a collection share theirs.</summary>
-    public static HashSet<long> PlacesIn(ReadOnlySpan<byte> value, SerializerSessionPool sessions)
+    public static HashSet<long> PlacesIn(ReadOnlyMemory<byte> value, SerializerSessionPool sessions)
     {
-        using var session = sessions.GetSession();
-        var reader = Reader.Create(value, session);
         HashSet<long> places = [];
-        AddPlaces(ref reader, ClassNames.ReadHeader(ref reader), place: 0, places);
+        Add(BinaryNodes.Read(value, sessions), place: 0);
         return places;
-    }
 
-    private static void AddPlaces(ref Reader<SpanReaderInput> reader, Field field, long place, HashSet<long> places)
-    {
-        if (field.WireType == WireType.Reference && reader.ReadVarUInt32() == 0)
-            return;
-        places.Add(place);
-        if (field.WireType is not (WireType.Reference or WireType.TagDelimited))
-            Nesting.SkipValue(ref reader, field.WireType);
-        long section = 0, id = 0;
-        while (field.WireType == WireType.TagDelimited && ClassNames.ReadHeader(ref reader) is { IsEndObject: false } next)
+        void Add(RecordField field, long place)
         {
-            section += next.IsEndBaseFields ? 1 : 0;
-            id = next.IsEndBaseFields ? 0 : id + next.FieldIdDelta;
-            if (!next.IsEndBaseFields)
-                AddPlaces(ref reader, next, Mix(place, section, id), places);
+            if (field.IsReference || field.Node.Form != (byte)WireType.Reference)
+                places.Add(place);
+            if (!field.IsReference)
+                field.Node.Fields?.ForEach(inner => Add(inner, Mix(place, inner.Key.Section, inner.Key.Id)));
         }
     }
 
@@ -51,30 +35,30 @@ internal static class WireDigest
 
     private static long Mix(ReadOnlySpan<byte> bytes) => unchecked((long)XxHash3.HashToUInt64(bytes));
 
-    /// <param name="fields">What a reference to each field so far stands for. The reference 0 is null.</param>
-    private static (long Hash, bool HasData) Read(
-        ref Reader<SpanReaderInput> reader, Field field, ReadOnlySpan<byte> value, List<(long, bool)> fields, int depth)
+    /// <param name="references">What a reference to each node so far stands for.</param>
+    private static (long Hash, bool HasData) Of(RecordField field, Dictionary<RecordNode, (long, bool)> references, int depth)
     {
-        var (number, start) = (fields.Count, (int)reader.Position);
-        long type = field.FieldType == typeof(string) ? 0 : field.FieldType?.TypeHandle.Value ?? 0;
-        fields.Add((depth, true));
-        if (field.WireType == WireType.Reference)
-            return fields[(int)reader.ReadVarUInt32()];
-        if (field.WireType != WireType.TagDelimited)
-        {
-            Nesting.SkipValue(ref reader, field.WireType);
-            return fields[number] = (Mix(type, (long)field.WireType, Mix(value[start..(int)reader.Position])), true);
-        }
+        var node = field.Node;
+        if (node.Form == (byte)WireType.Reference)
+            return default;
+        if (field.IsReference)
+            return references[node];
+        long type = node.NamedType == typeof(string) ? 0 : node.NamedType?.TypeHandle.Value ?? 0;
+        if (node is not ObjectNode owner)
+            return references[node] = (Mix(type, node.Form, Mix(node.Bytes.Span)), true);
 
-        var (hash, hasData) = (Mix(type), false);
-        while (ClassNames.ReadHeader(ref reader) is { IsEndObject: false } next)
+        references[node] = (depth, true);
+        var hash = Mix(type, owner.Sections);
+        var hasData = false;
+        foreach (var inner in owner.Fields)
         {
-            var member = next.IsEndBaseFields ? default : Read(ref reader, next, value, fields, depth + 1);
-            (hash, hasData) = (Mix(hash, next.IsEndBaseFields ? -1 : next.FieldIdDelta, member.Hash), hasData || member.HasData);
+            var member = Of(inner, references, depth + 1);
+            hash = Mix(hash, inner.Key.Section, inner.Key.Id, member.Hash);
+            hasData |= member.HasData;
         }
 
         // An object with data that two members share is not the same as two equal objects.
-        fields[number] = (hasData ? ~hash : hash, hasData);
+        references[node] = (hasData ? ~hash : hash, hasData);
         return (hash, hasData);
     }
 }

@@ -172,10 +172,10 @@ internal sealed class ValueFormat<T>(ProviderValues values, bool? isJson, IServi
         {
             if (IsJson == true)
                 return true;
-            var written = values.BytesOf(values.ReadBinary<T>(stored)).Span;
+            var written = values.BytesOf(values.ReadBinary<T>(stored));
             return IsOrleans
-                ? WireDigest.PlacesIn(written, _sessions).IsSupersetOf(WireDigest.PlacesIn(stored.Span, _sessions))
-                : written.SequenceEqual(stored.Span);
+                ? WireDigest.PlacesIn(written, _sessions).IsSupersetOf(WireDigest.PlacesIn(stored, _sessions))
+                : written.Span.SequenceEqual(stored.Span);
         }
         catch (Exception error) when (error is not OutOfMemoryException)
         {
@@ -263,10 +263,10 @@ internal sealed class ValueFormat<T>(ProviderValues values, bool? isJson, IServi
                 return (json, true);
 
             // An earlier class may have written the record.
-            var current = values.BytesOf(value).Span;
+            var current = values.BytesOf(value);
             return (json, view != JsonView.Former && (IsOrleans
-                ? WireDigest.Of(current, _sessions) == WireDigest.Of(back.Span, _sessions)
-                : current.SequenceEqual(back.Span)));
+                ? WireDigest.Of(current, _sessions) == WireDigest.Of(back, _sessions)
+                : current.Span.SequenceEqual(back.Span)));
         }
         catch (Exception error) when (error is not OutOfMemoryException)
         {

@@ -138,7 +138,7 @@ internal sealed class OperationType<TState, TResult>(
         {
             record = record.ToArray();
             isSame = record.Span.SequenceEqual(Write(Read(key, before), key).Span)
-                && (losses?.WouldDrop == true || !_added.Exist(typeof(TState), before.Whole().Span[1..], record.Span[1..]));
+                && (losses?.WouldDrop == true || !_added.Exist(typeof(TState), before.Whole()[1..], record[1..]));
         }
 
         if (!isSame)
