@@ -89,7 +89,7 @@ internal sealed class JsonRecords(JsonSerializerSettings settings) : RecordForma
     private static StoredClass Describe(JsonObjectContract contract)
     {
         var members = new Dictionary<string, ClassMember>(StringComparer.Ordinal);
-        var properties = contract.Properties.Where(one => one is { Ignored: false, PropertyName: not null }).ToList();
+        var properties = contract.Properties.Where(one => one is { Ignored: false, PropertyName: not (null or ['$', ..]) }).ToList();
         foreach (var property in properties)
             members[property.PropertyName!] = Describe(property, contract);
 
