@@ -113,16 +113,14 @@ internal sealed class ClaimSource(IServiceProvider services) : SiloProperties, I
 
     private List<CatalogEntry> ReadGrains()
     {
-        var claims = new GrainClaims(
-            Providers.Select(provider => provider.Name).ToHashSet(), services.GetRequiredService<IServiceProviderIsKeyedService>());
-        var types = services.GetRequiredService<GrainTypeResolver>();
+        var declared = services.GetRequiredService<DeclaredStates>();
 
         // Every silo has the runtime's own grains, also where the default provider serves other grains than on the other silos.
         return
         [
             .. services.GetRequiredService<IOptions<GrainTypeOptions>>().Value.Classes
                 .Where(grainClass => grainClass.Assembly != typeof(Silo).Assembly)
-                .SelectMany(grainClass => claims.Of(grainClass, types.GetGrainType(grainClass).ToString()!))
+                .SelectMany(declared.ClaimsOf)
                 .OrderBy(claim => claim.Name, StringComparer.Ordinal).DistinctBy(claim => claim.Name),
         ];
     }

@@ -9,7 +9,6 @@ using Orleans.Replication.Data;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Model;
 using Orleans.Replication.Providers.Storage.Migrations;
-using Orleans.Replication.ProviderSupport;
 using Orleans.Replication.Serialization.Classes;
 using Orleans.Replication.Serialization.Contracts;
 using Orleans.Replication.Serialization.TypeNames;
@@ -98,15 +97,13 @@ internal sealed partial class DeclaredContracts(IServiceProvider services, ILogg
 
     private List<DeclaredState> FindStates()
     {
-        var claims = new GrainClaims(
-            services.GetServices<ProviderClaim>().Select(provider => provider.Name).ToHashSet(),
-            services.GetRequiredService<IServiceProviderIsKeyedService>());
+        var declared = services.GetRequiredService<DeclaredStates>();
         var resolver = services.GetRequiredService<GrainTypeResolver>();
         var classes = services.GetRequiredService<IOptions<GrainTypeOptions>>().Value.Classes.Where(IsOfApplication);
         List<DeclaredState?> states = [];
         foreach (var grainClass in classes.OrderBy(one => one.FullName, StringComparer.Ordinal))
         {
-            foreach (var state in claims.StatesOf(grainClass))
+            foreach (var state in declared.StatesOf(grainClass))
             {
                 var grainType = resolver.GetGrainType(grainClass);
                 _names.Add(new StateAddress(grainType.ToString()!, state.Name, Provider: "").CatalogName);

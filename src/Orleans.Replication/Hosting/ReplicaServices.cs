@@ -154,7 +154,10 @@ internal static class ReplicaServices
     public static IServiceCollection AddData(this IServiceCollection services)
     {
         CopyNotices.AddTo(services);
-        DeclaredStates.AddDataRequests(services);
+        services.AddSingleton<IJobSource, ReplacementKeeper>();
+        services.AddSingleton<IDeclaredStates>(provider => provider.GetRequiredService<DeclaredStates>());
+        services.AddSingleton<DataUsage>();
+        services.AddSingleton<IDataRequests, DataRequests>();
         RaftReplicationExtensions.AddStateRules(services);
         return services;
     }

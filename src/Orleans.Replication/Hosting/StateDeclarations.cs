@@ -14,7 +14,6 @@ using Orleans.Replication.Data;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Internals;
 using Orleans.Replication.Providers.Storage.Migrations;
-using Orleans.Replication.ProviderSupport;
 using Orleans.Runtime;
 using Orleans.Storage;
 using Orleans.Transactions;
@@ -44,15 +43,14 @@ internal sealed class StateDeclarations(IServiceProvider services, SystemStates 
         }
     }
 
-    private GrainClaims Claims => field ??= new(
-        services.GetServices<ProviderClaim>().Select(provider => provider.Name).ToHashSet(),
-        services.GetRequiredService<IServiceProviderIsKeyedService>());
+    private DeclaredStates Declared => field ??= services.GetRequiredService<DeclaredStates>();
 
     public static void AddTo(IServiceCollection services)
     {
         StartCheck.AddTo(services, SystemStates.Check);
         services
             .AddSingleton<GrainClasses>()
+            .AddSingleton<DeclaredStates>()
             .AddSingleton<SystemStates>()
             .AddSingleton<StateDeclarations>()
             .AddSingleton<IStateDeclarations>(provider => provider.GetRequiredService<StateDeclarations>())
@@ -104,7 +102,7 @@ internal sealed class StateDeclarations(IServiceProvider services, SystemStates 
 
     private Type? ClassOf(GrainType type) => services.GetRequiredService<GrainClasses>().Find(type);
 
-    private string? StorageOf(string? name) => Claims.Find<IGrainStorage>(DataNames.Storage, name);
+    private string? StorageOf(string? name) => Declared.Find<IGrainStorage>(DataNames.Storage, name);
 
     private List<(StateMapping State, Type Declared)> Of(Type grainClass) => _classes.GetOrAdd(grainClass, one => [.. Read(one)]);
 
@@ -112,7 +110,7 @@ internal sealed class StateDeclarations(IServiceProvider services, SystemStates 
     {
         if (system.FindSubscriptionsState(grainClass) is { } state)
             yield return (Map(grainClass.Name, StorageOf(ProviderConstants.DEFAULT_PUBSUB_PROVIDER_NAME)), state);
-        foreach (var (name, place, declared) in Claims.StatesOf(grainClass))
+        foreach (var (name, place, declared) in Declared.StatesOf(grainClass))
         {
             if (Is(DataNames.Storage, declared))
             {
@@ -140,7 +138,7 @@ internal sealed class StateDeclarations(IServiceProvider services, SystemStates 
     private Type? RecordOfJournal(Type grainClass, Type[] viewAndEvent)
     {
         var name = grainClass.GetCustomAttributes<LogConsistencyProviderAttribute>(true).FirstOrDefault()?.ProviderName;
-        if (Claims.Find<ILogViewAdaptorFactory>(DataNames.Journals, name) is not (null or DataNames.Outside))
+        if (Declared.Find<ILogViewAdaptorFactory>(DataNames.Journals, name) is not (null or DataNames.Outside))
             return null;
         return services.GetKeyedService<ILogViewAdaptorFactory>(name) switch
         {
