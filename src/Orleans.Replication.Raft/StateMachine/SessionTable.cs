@@ -17,8 +17,6 @@ internal sealed class SessionTable(StateStore store, SettingsTable settings, Una
     /// <summary>The sessions with commands in the current entry.</summary>
     private readonly HashSet<ulong> _active = [];
 
-    public int Count => _sessions.Count;
-
     /// <summary>Loads the sessions from the state.</summary>
     public void Load()
     {

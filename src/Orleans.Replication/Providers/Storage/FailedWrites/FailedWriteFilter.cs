@@ -55,6 +55,7 @@ internal sealed class FailedWriteFilter(IServiceProvider services) : IIncomingGr
     {
         if (TransactionFence.Guards(typeof(T)) || typeof(T).Namespace?.StartsWith("Orleans.EventSourcing", StringComparison.Ordinal) == true)
             return null;
+        Watch(grain.Type);
         var note = LoadedState<T>.Of(state).OnFailure(grain);
         _byError.AddOrUpdate(error, note);
         _current.Value?.Add(note);

@@ -64,7 +64,8 @@ internal sealed class BasketKeeper(IGrainBase grain, Func<Basket> basket, Func<T
     public const string State = "state";
     public const string Unreadable = "unreadable";
 
-    public static readonly Type[] Classes = [typeof(BasketGrain), typeof(InheritedBasketGrain), typeof(ReentrantBasketGrain)];
+    public static readonly Type[] Classes =
+        [typeof(BasketGrain), typeof(InheritedBasketGrain), typeof(ReentrantBasketGrain), typeof(UndeclaredBasketGrain)];
 
     public Guid Activation { get; } = Guid.NewGuid();
 
@@ -152,6 +153,11 @@ internal class BasketGrain([PersistentState(BasketKeeper.State)] IPersistentStat
 
 [GrainType("reentrant-basket"), Reentrant]
 internal sealed class ReentrantBasketGrain([PersistentState(BasketKeeper.State)] IPersistentState<Basket> basket) : BasketGrain(basket);
+
+/// <summary>Creates its state itself, so the class does not show that it has one.</summary>
+[GrainType("undeclared-basket")]
+internal sealed class UndeclaredBasketGrain(IPersistentStateFactory states, IGrainContextAccessor contexts)
+    : BasketGrain(states.Create<Basket>(contexts.GrainContext, new PersistentStateAttribute(BasketKeeper.State)));
 
 [GrainType("inherited-basket")]
 internal sealed class InheritedBasketGrain : Grain<Basket>, IBasket

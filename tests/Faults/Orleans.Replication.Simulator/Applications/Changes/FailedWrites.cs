@@ -19,6 +19,7 @@ internal sealed class FailedWrites(Simulation sim, string type)
         Injected,
         Inherited,
         Reentrant,
+        Undeclared,
     }
 
     internal enum Handling
@@ -138,7 +139,7 @@ internal sealed class FailedWrites(Simulation sim, string type)
     private static async Task<FailedWrites> StartAsync(Simulation sim, Class kind)
     {
         sim.Warnings = [];
-        var type = kind switch { Class.Injected => "basket", Class.Inherited => "inherited-basket", _ => "reentrant-basket" };
+        var type = kind == Class.Injected ? "basket" : $"{kind}-basket".ToLowerInvariant();
         var test = new FailedWrites(sim, type);
         var world = new ApplicationWorld(sim, Settings.Default(sim) with { Silos = 1, More = test.AddBaskets }, []);
         test._deployment = world.Deployment;
