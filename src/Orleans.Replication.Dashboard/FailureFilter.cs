@@ -22,7 +22,7 @@ internal static partial class FailureFilter
 
     private static readonly Assembly[] Product =
     [
-        typeof(ReplicationException).Assembly, typeof(IReplicationHost).Assembly, typeof(StoredMembers).Assembly, typeof(RaftException).Assembly,
+        typeof(ReplicationException).Assembly, typeof(IReplicationHost).Assembly, typeof(TypeTable).Assembly, typeof(RaftException).Assembly,
     ];
 
     public static async ValueTask<object?> InvokeAsync(EndpointFilterInvocationContext context, EndpointFilterDelegate next)
@@ -72,7 +72,7 @@ internal static partial class FailureFilter
         : error.GetType();
 
     /// <summary>An assembly that is signed with another key than the program is a library, such as a parser or a driver.</summary>
-    private static bool IsOwn(Type? type) => type is not null && StoredMembers.IsOfApplication(type) && !Product.Contains(type.Assembly)
+    private static bool IsOwn(Type? type) => type is not null && type.IsOfApplication && !Product.Contains(type.Assembly)
         && (type.Assembly.GetName().GetPublicKeyToken() is not [_, ..] key
             || key.SequenceEqual(Assembly.GetEntryAssembly()?.GetName().GetPublicKeyToken() ?? []));
 

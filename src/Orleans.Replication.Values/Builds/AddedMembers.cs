@@ -31,7 +31,7 @@ internal sealed class AddedMembers(SerializerSessionPool sessions)
         shape = field.Type is { } named ? _types.ShapeOf(named) : shape;
         foreach (var (inner, place, declared) in field.MembersWith(shape, _types.ShapeOf))
         {
-            if (shape?.ObsoletePlaces.Contains(place) == true)
+            if (shape?.Members.GetValueOrDefault(place).IsObsolete == true)
                 continue;
             var member = new Member((object?)shape?.Type ?? holder, place);
             found.Add(member);

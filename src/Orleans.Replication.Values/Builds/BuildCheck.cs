@@ -3,7 +3,7 @@ using Microsoft.Extensions.Options;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Methods;
-using Orleans.Replication.Serialization.Classes;
+using Orleans.Replication.Serialization.Binary;
 using Orleans.Replication.Serialization.Shapes;
 using Orleans.Replication.Tables;
 using Orleans.Serialization;
@@ -43,7 +43,7 @@ internal sealed class BuildCheck(SerializerSessionPool sessions, TypeConverter n
     /// <summary>Null stands for a layout without differences.</summary>
     private readonly ConcurrentDictionary<(long Hash, OperationTypes), BuildDifferences?> _comparisons = [];
 
-    private Type[] Serialized => field ??= [.. StoredMembers.SerializedIn(manifest.Value)];
+    private Type[] Serialized => field ??= [.. BinaryModels.SerializedIn(manifest.Value)];
 
     /// <summary>Appends the request for the check to an operation, on the caller.</summary>
     public static void Request(OwnLayout layout, bool mayLose, FieldWriter operation) =>

@@ -143,14 +143,16 @@ internal sealed class BuildDifferences
 
         if (own.Type is not { } type || !compared.Add((index, type)))
             return;
-        if (theirs.Sections != own.Sections && (isSent || !IsPulledUp(index, own)))
+        var classes = new ClassComparison(theirs.ToShape(_caller), own, HasExactNames: true);
+        if (classes.AddedSections != 0 && (isSent || !IsPulledUp(index, classes)))
         {
             Note($"Its {path} has changed between a class and a record, or has other base classes.", isSent);
             return;
         }
 
-        foreach (var member in theirs.Members)
+        foreach (var fate in classes.Fates())
         {
+            var member = Array.Find(theirs.Members, one => one.Place == fate.Place);
             var isKnown = own.Members.TryGetValue(member.Place, out var mine);
             if (member.Name.Length == 0 ? !isKnown || mine.Name is not null : isKnown && mine.Name is null)
             {
@@ -158,10 +160,11 @@ internal sealed class BuildDifferences
                 return;
             }
 
-            if (HasMoved(member, theirs, own, out var isMisread))
-                Note($"Its {path}.{member.Name} has another id or position.", isSent && isMisread);
-            else if (isKnown)
-                Compare(member.Type, mine.Shape, mine.Name is null ? path : $"{path}.{mine.Name}", isSent, compared);
+            var hasUnusedId = fate is MovedMember { KeepsIds: true, Successor: null, Predecessor: null };
+            if (fate is MovedMember)
+                Note($"Its {path}.{member.Name} has another id or position.", isSent && !hasUnusedId);
+            else if (fate is SamePlace { Reader: var reader })
+                Compare(member.Type, reader.Shape, reader.Name is null ? path : $"{path}.{reader.Name}", isSent, compared);
             else if (!member.IsObsolete)
                 _missing[type] = [.. _missing.GetValueOrDefault(type) ?? [], member];
         }
@@ -171,37 +174,10 @@ internal sealed class BuildDifferences
     /// True if one build has moved all members of the state into a new base class. Nothing follows the state in a record, so
     /// each build reads the other's. That does not hold for a class that is also a member.
     /// </summary>
-    private bool IsPulledUp(int index, WireShape own) =>
-        index == _callerState && own.Type == _own.State && Math.Abs(_caller[index].Sections - own.Sections) == 1
-        && _caller[index].Members.Length == own.Members.Count
-        && Array.TrueForAll(_caller[index].Members, member => own.Members.GetValueOrDefault(member.Place).Name == member.Name)
+    private bool IsPulledUp(int index, ClassComparison classes) =>
+        index == _callerState && classes.Read.Type == _own.State && classes is { AddedSections: 1 or -1, KeepsPlaces: true }
+        && classes.Stored.Members.Count == classes.Read.Members.Count
         && !_caller.Where(type => type.Kind == WireKind.Object).SelectMany(type => type.Members).Any(member => member.Type == index);
-
-    /// <summary>
-    /// True if this build has a member of the caller in another place. For example, a parameter that is inserted into a
-    /// record moves those after it. Another name alone is a rename.
-    /// </summary>
-    /// <param name="isMisread">False if the member only has an unused [Id]. That may be meant, to reset it.</param>
-    private bool HasMoved(MemberLayout member, TypeLayout theirs, WireShape own, out bool isMisread)
-    {
-        isMisread = false;
-        var successor = own.Members.GetValueOrDefault(member.Place).Name;
-        if (member.Name.Length == 0 || successor == member.Name)
-            return false;
-        foreach (var (place, (shape, name)) in own.Members)
-        {
-            // A base class can have a member with the same name. And "Price" may have become "OldPrice", beside a new one.
-            var taken = Array.Find(theirs.Members, other => other.Place == place).Name;
-            var keepsIds = place.Section == member.Place.Section && own.ExplicitIds.Contains(place);
-            if (name != member.Name || shape.Kind != _caller[member.Type].Kind || taken == name
-                || MemberNames.IsFormerName(taken ?? successor, name, keepsIds))
-                continue;
-            isMisread = (taken ?? successor) is not null || !keepsIds;
-            return true;
-        }
-
-        return false;
-    }
 
     private string? Find(Type declared, in ReadOnlySequence<byte> value, Func<Type, MemberLayout, RecordField, bool> matters) =>
         _missing.Count > 0 || _lacksTypes
@@ -226,15 +202,14 @@ internal sealed class BuildDifferences
         // A generic type with a format of its own hides the members of its items.
         if (shape is { Kind: WireKind.Unknown, Type: { IsGenericType: true } opaque } && WireField.ItemOf(shape) is null)
         {
-            foreach (var owner in _missing.Where(owner => LayoutWriter.PartsOf(opaque).Any(part => CanContain(part, owner.Key))))
+            foreach (var owner in _missing.Where(owner => opaque.Parts.Any(part => CanContain(part, owner.Key))))
                 return Describe(owner.Key, owner.Value[0]);
         }
 
         foreach (var (inner, _, known) in field.MembersWith(shape, _shapeOf))
         {
             // A member that a class lacks was judged above, as a whole.
-            var isSkipped =
-                known is null && shape?.Type?.IsDefined(typeof(GenerateSerializerAttribute), inherit: false) == true;
+            var isSkipped = known is null && shape?.Type?.Has<GenerateSerializerAttribute>() == true;
             if (!isSkipped && Find(inner, known, matters) is { } found)
                 return found;
         }

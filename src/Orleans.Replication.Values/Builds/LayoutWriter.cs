@@ -1,6 +1,5 @@
 using System.Buffers;
-using System.Globalization;
-using System.Reflection;
+using Orleans.Replication.Serialization.Binary;
 using Orleans.Replication.Serialization.Classes;
 using Orleans.Replication.Serialization.Records;
 using Orleans.Replication.Serialization.Shapes;
@@ -26,17 +25,9 @@ internal sealed class LayoutWriter(SerializerSessionPool sessions, TypeConverter
     private readonly HashSet<Type> _seen = [];
     private readonly Queue<Type> _waiting = [];
 
-    /// <summary>Returns the type of the items of an array, or the type arguments.</summary>
-    public static Type[] PartsOf(Type type) => type.IsArray ? [type.GetElementType()!] : type.GenericTypeArguments;
-
     /// <summary>Returns the values of an enum as members, with the lower bits of each number as its id.</summary>
     public static MemberLayout[] ValuesOf(Type type) =>
-    [
-        .. from value in type.GetFields(BindingFlags.Public | BindingFlags.Static)
-           let number = value.GetRawConstantValue()
-           let id = number is ulong large ? (uint)large : (uint)Convert.ToInt64(number, CultureInfo.InvariantCulture)
-           select new MemberLayout((0, id), value.Name, Type: 0, Blank: 0, IsObsolete: false),
-    ];
+        [.. EnumValues.Of(type).Select(value => new MemberLayout((0, (uint)value.Number), value.Field.Name, Type: 0, Blank: 0, IsObsolete: false))];
 
     /// <summary>
     /// Returns the types that a value of a type can contain. Like <see cref="Describe"/>, it can be called once.
@@ -57,8 +48,7 @@ internal sealed class LayoutWriter(SerializerSessionPool sessions, TypeConverter
     }
 
     /// <summary>These types are the same in all builds of an application. Only their type arguments can differ.</summary>
-    private static bool IsOfFramework(Type type) =>
-        type.IsArray || type.Namespace?.Split('.')[0] == nameof(System) || type.Assembly == typeof(IFieldCodec).Assembly;
+    private static bool IsOfFramework(Type type) => type.IsOfRuntime || type.IsOfSerializer;
 
     /// <summary>Finds the types that a value of a declared type can name.</summary>
     private void Find(Type declared)
@@ -68,9 +58,8 @@ internal sealed class LayoutWriter(SerializerSessionPool sessions, TypeConverter
         _waiting.Enqueue(declared);
 
         // The members of such a class show what it contains. An operation may have a type argument only for its state.
-        var hasOnlyMembers =
-            declared.BaseType == typeof(object) && declared.IsDefined(typeof(GenerateSerializerAttribute), inherit: false);
-        foreach (var part in hasOnlyMembers ? [] : PartsOf(declared))
+        var hasOnlyMembers = declared.BaseType == typeof(object) && declared.Has<GenerateSerializerAttribute>();
+        foreach (var part in hasOnlyMembers ? [] : declared.Parts)
             Find(part);
         if (!declared.IsSealed && !IsOfFramework(declared))
         {
@@ -113,14 +102,13 @@ internal sealed class LayoutWriter(SerializerSessionPool sessions, TypeConverter
         index = _indexes[key] = _layouts.Count;
         _layouts.Add(new("", shape.Kind, shape.Sections, members));
 
-        var stored = (shape.Kind == WireKind.Object && shape.Type is { } type ? StoredMembers.Of(type)?.All : null) ?? [];
-        var (blanks, next) = (stored.Count > 0 ? BlanksOf(shape) : [], 0);
-        stored.ForEach(member => Find(member.Type));
-        foreach (var (place, (member, name)) in shape.Members)
+        var stored = (shape.Kind == WireKind.Object && shape.Type is { } type ? BinaryModels.ClassOf(type)?.Members : null) ?? [];
+        var blanks = stored.Length > 0 ? BlanksOf(shape) : [];
+        Array.ForEach(stored, member => Find(member.Type));
+        foreach (var (at, (place, member)) in shape.Members.Index())
         {
-            var isObsolete = shape.ObsoletePlaces.Contains(place);
-            members[next++] =
-                new(place, name ?? "", Add(member), blanks.Find(blank => blank.Place == place)?.Digest ?? 0, isObsolete);
+            var blank = blanks.Find(one => one.Place == place)?.Digest ?? 0;
+            members[at] = new(place, member.Name ?? "", Add(member.Shape), blank, member.IsObsolete);
         }
 
         return index;

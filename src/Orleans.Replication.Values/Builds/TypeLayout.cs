@@ -1,5 +1,6 @@
 using System.IO.Hashing;
 using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Serialization.Classes;
 using Orleans.Replication.Serialization.Shapes;
 using Orleans.Replication.Tables;
 
@@ -54,7 +55,18 @@ internal sealed record OperationLayout(TypeLayout[] Types, int Sent, int Result,
 
 /// <summary>One type of an <see cref="OperationLayout"/>.</summary>
 /// <param name="Name">The name by which Orleans finds the type; empty if it is only found as a member of another one.</param>
-internal sealed record TypeLayout(string Name, WireKind Kind, int Sections, MemberLayout[] Members);
+internal sealed record TypeLayout(string Name, WireKind Kind, int Sections, MemberLayout[] Members)
+{
+    /// <summary>Returns this type with the names and kinds of its members.</summary>
+    /// <param name="types">All types of its operation.</param>
+    public WireShape ToShape(TypeLayout[] types)
+    {
+        var shape = WireShape.OfClass(Sections);
+        foreach (var member in Members)
+            shape.Members[member.Place] = new(new(types[member.Type].Kind), member.Name is "" ? null : member.Name);
+        return shape;
+    }
+}
 
 /// <param name="Place">See <see cref="WireShape.Members"/>.</param>
 /// <param name="Name">Empty for the items of a collection or a tuple.</param>

@@ -2,6 +2,7 @@ using System.IO.Hashing;
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 using System.Text;
+using Orleans.Replication.Serialization.Classes;
 using Orleans.Replication.Serialization.Records;
 using Orleans.Replication.Serialization.Shapes;
 using Orleans.Serialization.Session;
@@ -32,8 +33,8 @@ internal static class WireField
     /// members, and must stay so, because records contain them.
     /// </summary>
     public static Type? ItemOf(WireShape? shape) => shape is { Kind: WireKind.Unknown, Type: { } type }
-        && (type.IsArray || (type.IsGenericType && type.GetGenericTypeDefinition() == typeof(ArraySegment<>)))
-            ? LayoutWriter.PartsOf(type)[0]
+        && (type.IsArray || type.Definition == typeof(ArraySegment<>))
+            ? type.Parts[0]
             : null;
 
     private static uint Mix(uint before, ReadOnlySpan<byte> bytes) =>

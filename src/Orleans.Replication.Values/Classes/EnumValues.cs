@@ -1,8 +1,16 @@
+using System.Globalization;
+using System.Reflection;
+
 namespace Orleans.Replication.Serialization.Classes;
 
-/// <summary>Compares the values of one enum in two builds.</summary>
+/// <summary>Describes the values of an enum, and compares those of two builds.</summary>
 internal static class EnumValues
 {
+    public static IEnumerable<(FieldInfo Field, long Number)> Of(Type type) =>
+        from field in type.GetFields(BindingFlags.Public | BindingFlags.Static)
+        let value = field.GetRawConstantValue()
+        select (field, value is ulong large ? unchecked((long)large) : Convert.ToInt64(value, CultureInfo.InvariantCulture));
+
     /// <summary>
     /// Returns the first name whose number has changed; null if there is none. A value is stored as its number, so an inserted
     /// value changes the meaning of those after it. A name that only stands for others, such as <c>All = Read | Write</c>,

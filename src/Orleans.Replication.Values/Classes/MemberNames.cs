@@ -42,24 +42,15 @@ internal static partial class MemberNames
     }
 
     /// <summary>True if the application has marked a member, or the property of a backing field. Its value may then be lost.</summary>
-    public static bool IsObsolete(MemberInfo member) =>
-        member.IsDefined(typeof(ObsoleteAttribute), inherit: false)
-        || (member is FieldInfo && Array.Exists(
-            member.DeclaringType!.GetProperties(StoredMembers.Own),
-            property => AreSame(member.Name, property.Name) && property.IsDefined(typeof(ObsoleteAttribute), inherit: false)));
+    public static bool IsObsolete(MemberInfo member) => member.Has<ObsoleteAttribute>()
+        || (member is FieldInfo && PropertiesFor(member).Any(property => property.Has<ObsoleteAttribute>()));
+
+    /// <summary>Returns the properties that have the name of a field, as <c>Total</c> has that of <c>_total</c>.</summary>
+    public static IEnumerable<MemberInfo> PropertiesFor(MemberInfo field) =>
+        field.DeclaringType!.OwnMembers.Where(member => member is PropertyInfo && AreSame(field.Name, member.Name));
 
     /// <summary>Returns the <see cref="Loose"/> names of all fields and properties of a class, also of those that are not stored.</summary>
-    public static HashSet<string> DeclaredIn(Type type)
-    {
-        HashSet<string> names = [];
-        for (var owner = type; owner is not null && StoredMembers.IsOfApplication(owner); owner = owner.BaseType)
-        {
-            names.UnionWith(owner.GetFields(StoredMembers.Own).Select(field => Loose(field.Name)));
-            names.UnionWith(owner.GetProperties(StoredMembers.Own).Select(property => Loose(property.Name)));
-        }
-
-        return names;
-    }
+    public static HashSet<string> DeclaredIn(Type type) => [.. type.OwnLevels.SelectMany(level => level.OwnMembers).Select(one => Loose(one.Name))];
 
     [GeneratedRegex(@"^_*(old|former|legacy|obsolete|deprecated|(?<version>v\d+))_*$", RegexOptions.IgnoreCase | RegexOptions.CultureInvariant)]
     private static partial Regex FormerMark();

@@ -17,7 +17,6 @@ internal sealed partial class ContractComparison
     private static WireShape ShapeOf(TypeContract type, Func<StoredType, TypeContract?> find, bool isInner = false)
     {
         var shape = WireShape.OfClass(type.Sections);
-        shape.NotedNames.Add([]);
         foreach (var member in type.LiveMembers)
         {
             var stored = member.Type.WithoutNull;
@@ -27,10 +26,7 @@ internal sealed partial class ContractComparison
                 { Kind: TypeKind.Enum } found => new(FrameworkTypes.KindOf(found.Numbers)),
                 _ => new WireShape(FrameworkTypes.KindOf(stored)),
             };
-            shape.Members[member.Place] = (inner, member.Name);
-            shape.NotedNames[0][member.Place] = member.Name;
-            if (member.HasId)
-                shape.ExplicitIds.Add(member.Place);
+            shape.Members[member.Place] = new(inner, member.Name, member.HasId);
         }
 
         return shape;
@@ -65,11 +61,11 @@ internal sealed partial class ContractComparison
     private void CompareByPlace(TypeContract former, TypeContract now, MemberPath path)
     {
         var places = now.Members.DistinctBy(member => member.Place).ToDictionary(member => member.Place);
-        var keepsPlaces = former.LiveMembers.All(member => places.GetValueOrDefault(member.Place)?.Name == member.Name);
+        var classes = new ClassComparison(ShapeOf(former, FindFormer), ShapeOf(now, Find));
 
         // Nothing follows the state itself, so it can gain one section at its end: all members move into a new base class.
-        var hasGrown = path.Parent is null && keepsPlaces && now.Sections == former.Sections + 1;
-        if (former.Sections != now.Sections && !hasGrown)
+        var hasGrown = path.Parent is null && classes is { AddedSections: 1, KeepsPlaces: true };
+        if (classes.AddedSections != 0 && !hasGrown)
         {
             Break(path, "has changed between a class and a record, or has other base classes, so Orleans fails or reads other "
                 + $"values. Give it its former base classes and kind again. {Misreading.RecordRemedy}");
@@ -78,9 +74,8 @@ internal sealed partial class ContractComparison
 
         foreach (var removed in former.Members.Where(member => !places.ContainsKey(member.Place)))
             Retire(removed, now);
-        var storedPlaces = former.LiveMembers.Select(member => member.Place).ToHashSet();
-        var added = now.Members.FindAll(member => !storedPlaces.Contains(member.Place));
-        if ((!keepsPlaces || added.Count > 0) && MovedMembers.Find(ShapeOf(former, FindFormer), ShapeOf(now, Find)) is { } moved)
+        var added = now.Members.FindAll(member => !classes.Stored.Members.ContainsKey(member.Place));
+        if ((!classes.KeepsPlaces || added.Count > 0) && MovedMembers.Judge(classes) is { } moved)
         {
             Break(moved.Path is null ? path : path.To(moved.Path), moved.Problem);
             return;

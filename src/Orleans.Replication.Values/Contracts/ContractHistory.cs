@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Reflection;
+using Orleans.Replication.Serialization.Classes;
 using Orleans.Replication.Serialization.Kept;
 using Orleans.Replication.Serialization.Records;
 

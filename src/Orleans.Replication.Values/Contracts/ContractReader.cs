@@ -1,8 +1,10 @@
-using System.Globalization;
 using System.Reflection;
 using System.Runtime.Serialization;
+using Newtonsoft.Json;
+using Newtonsoft.Json.Serialization;
+using Orleans.Replication.Serialization.Binary;
 using Orleans.Replication.Serialization.Classes;
-using Orleans.Replication.Serialization.Kept;
+using Orleans.Replication.Serialization.Json;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Serialization.Contracts;
@@ -11,7 +13,7 @@ namespace Orleans.Replication.Serialization.Contracts;
 /// Describes what one format stores of types, and adds their classes to a set. No constructor and no getter of a
 /// stored class runs. But JSON runs resolvers and converters: see <see cref="JsonExtensions"/>.
 /// </summary>
-internal abstract class ContractReader(string format, ContractSet set, KnownClasses classes)
+internal sealed class ContractReader(string format, TypeModels models, ContractSet set, KnownClasses classes)
 {
     /// <summary>Generic classes can contain ever more types. Further ones are opaque.</summary>
     private const int MaxTypes = 50_000;
@@ -30,9 +32,23 @@ internal abstract class ContractReader(string format, ContractSet set, KnownClas
 
     public string Format => format;
 
-    public virtual StoredNaming Naming => StoredNaming.All;
+    public StoredNaming Naming { get; private init; } = StoredNaming.All;
 
-    protected KnownClasses Classes => classes;
+    private bool IsBinary => format == StateContract.Binary;
+
+    public static ContractReader ForBinary(ContractSet set, KnownClasses classes) => new(StateContract.Binary, BinaryModels.Declared, set, classes);
+
+    public static ContractReader ForJson(string format, JsonSerializerSettings settings, ContractSet set, KnownClasses classes) =>
+        new(format, new JsonModels(settings, ResolverOf(settings), plain: new()), set, classes)
+        {
+            Naming = settings.TypeNameHandling.HasFlag(TypeNameHandling.All) ? StoredNaming.All
+                : settings.TypeNameHandling.HasFlag(TypeNameHandling.Objects) ? StoredNaming.Objects
+                : StoredNaming.None,
+        };
+
+    /// <summary>True if settings store each class as Orleans' own do. Such providers share the contracts of their classes.</summary>
+    public static bool IsUsual(JsonSerializerSettings settings) => settings.TypeNameHandling == TypeNameHandling.All
+        && ResolverOf(settings) is null && !JsonSerializer.CreateDefault(settings).Converters.Any(one => one.GetType().IsOfApplication);
 
     public static StoredType Opaque(Type type) => new(StoredType.OpaqueName, new StoredType(NameOf(type)));
 
@@ -62,47 +78,13 @@ internal abstract class ContractReader(string format, ContractSet set, KnownClas
         return type;
     }
 
-    protected StoredType TypeOf(Type type)
-    {
-        if (!_types.TryGetValue(type, out var known))
-            _types[type] = known = Create(type);
-        return known;
-    }
+    private static IContractResolver? ResolverOf(JsonSerializerSettings settings) =>
+        JsonContracts.OwnOf(settings) ?? JsonContracts.OwnOf(JsonConvert.DefaultSettings?.Invoke());
 
-    /// <summary>Returns a type as it is without a converter.</summary>
-    /// <param name="argumentOf">Returns the type of the items of an array, or of the type argument with an index.</param>
-    protected StoredType Compose(Type type, Func<Type, int, StoredType> argumentOf)
-    {
-        if (type == typeof(byte[]))
-            return new(FrameworkTypes.Bytes);
-        var arguments = (type.IsArray ? [type.GetElementType()!] : type.GenericTypeArguments).Select(argumentOf).ToArray();
-        if (type.IsArray)
-            return new(type.IsSZArray ? StoredType.ArrayName : $"Array{type.GetArrayRank()}", arguments);
-        var composed = new StoredType(NameOf(type), arguments);
-        if (composed.Depth > StoredType.MaxDepth)
-            return Opaque(type);
-        if (!IsDescribed(type) || set.Find(format, composed) is not null)
-            return composed;
-        var origin = type.IsGenericType ? new Origin(type.GetGenericTypeDefinition(), _origin) : null;
-        if (origin?.CountNested() > MaxNestedInstances)
-            return Opaque(type);
-        _waiting.Enqueue((type, composed, origin));
-        return composed;
-    }
+    private static bool IsDescribed(Type type) => type.IsEnum || type.IsOfApplication;
 
-    /// <summary>Returns a type that is not nullable: opaque, or from <see cref="Compose"/>.</summary>
-    protected abstract StoredType CreateBare(Type type);
-
-    /// <summary>Adds the members of a class or a struct.</summary>
-    protected abstract void AddMembers(Type type, TypeContract contract);
-
-    protected virtual IEnumerable<Type> SubclassesOf(Type type) => classes.SubclassesOf(type);
-
-    private static bool IsDescribed(Type type) => type.IsEnum || StoredMembers.IsOfApplication(type);
-
-    private static string NameOf(Type type) => IsDescribed(type) && !type.IsGenericParameter && !type.IsArray
-        ? StoredType.Escape((type.IsGenericType ? type.GetGenericTypeDefinition() : type).FullName!)
-        : FrameworkTypes.NameOf(type);
+    private static string NameOf(Type type) =>
+        IsDescribed(type) && !type.IsGenericParameter && !type.IsArray ? StoredType.Escape(type.Definition.FullName!) : FrameworkTypes.NameOf(type);
 
     private static TypeKind KindOf(Type type) => type switch
     {
@@ -112,6 +94,32 @@ internal abstract class ContractReader(string format, ContractSet set, KnownClas
         _ => TypeKind.Class,
     };
 
+    private static void AddValues(Type type, TypeContract contract)
+    {
+        contract.Numbers = new(FrameworkTypes.NameOf(Enum.GetUnderlyingType(type)));
+        if (type.Has<FlagsAttribute>())
+            contract.Marks.Add(ContractMarks.Flags);
+        foreach (var (field, number) in EnumValues.Of(type))
+        {
+            var renamed = contract.Format == StateContract.Binary ? null : field.GetCustomAttribute<EnumMemberAttribute>()?.Value;
+            contract.Values.Add(new(field.Name, number, string.IsNullOrEmpty(renamed) ? field.Name : renamed));
+        }
+    }
+
+    private IEnumerable<Type> SubclassesOf(Type type) => IsBinary ? classes.SubclassesOf(type) : classes.JsonSubclassesOf(type);
+
+    private StoredType TypeOf(Type type) => _types.TryGetValue(type, out var known) ? known : _types[type] = Create(type);
+
+    /// <summary>Returns the type of a member, which may have conversions of its own.</summary>
+    private StoredType TypeOf(Type type, Conversion conversion, Conversion inner = Conversion.None)
+    {
+        if (conversion == Conversion.None && inner == Conversion.None)
+            return TypeOf(type);
+        return Nullable.GetUnderlyingType(type) is { } bare
+            ? new(StoredType.NullableName, CreateBare(bare, conversion, inner))
+            : CreateBare(type, conversion, inner);
+    }
+
     private StoredType Create(Type type)
     {
         if (Nullable.GetUnderlyingType(type) is { } bare)
@@ -119,12 +127,12 @@ internal abstract class ContractReader(string format, ContractSet set, KnownClas
 
         // A reference to a grain or to a stream stores an address, and nothing of its type arguments.
         var isReference = type.IsAssignableTo(typeof(IAddressable))
-            || (type is { IsAbstract: true, Namespace: "Orleans.Streams" } && !StoredMembers.IsOfApplication(type));
+            || (type is { IsAbstract: true, Namespace: "Orleans.Streams" } && !type.IsOfApplication);
         if (isReference || type.ContainsGenericParameters || _types.Count >= MaxTypes)
             return Opaque(type);
         try
         {
-            return CreateBare(type);
+            return CreateBare(type, Conversion.None, Conversion.None);
         }
         catch (Exception error) when (error is not OutOfMemoryException)
         {
@@ -133,18 +141,66 @@ internal abstract class ContractReader(string format, ContractSet set, KnownClas
         }
     }
 
+    /// <summary>Returns a type that is not nullable.</summary>
+    private StoredType CreateBare(Type type, Conversion ofMember, Conversion inner)
+    {
+        var model = models.Of(type);
+        var conversion = ofMember == Conversion.None ? models.ConversionOf(type) : ofMember;
+        if (type.IsEnum && conversion == Conversion.Names)
+            return ByName(type);
+        var isOwnClass = type is { IsEnum: false, IsArray: false, IsOfApplication: true };
+        var isKnown = model switch
+        {
+            ClassModel members => !members.IsIncomplete || type.IsAbstract,
+            CollectionModel or AbstractModel => true,
+            ScalarModel or OpaqueModel => false,
+        };
+        if (conversion > Conversion.Fixed || (isOwnClass && !isKnown))
+            return Opaque(type);
+        var hasKeys = model is CollectionModel { HasTextKeys: true } && !isOwnClass;
+        return Compose(type, (argument, index) => hasKeys && index == 0 ? KeyOf(argument) : TypeOf(argument, inner));
+    }
+
+    /// <summary>A key is a text, which no converter writes. A class decides that text in its own code.</summary>
+    private StoredType KeyOf(Type key) => key.IsEnum ? ByName(key) : key.IsOfApplication ? Opaque(key) : TypeOf(key);
+
+    private StoredType ByName(Type type) => new(StoredType.ByNameName, Compose(type, (argument, _) => TypeOf(argument)));
+
+    /// <summary>Returns a type as it is without a converter.</summary>
+    /// <param name="argumentOf">Returns the type of the items of an array, or of the type argument with an index.</param>
+    private StoredType Compose(Type type, Func<Type, int, StoredType> argumentOf)
+    {
+        if (type == typeof(byte[]))
+            return new(FrameworkTypes.Bytes);
+        var arguments = type.Parts.Select(argumentOf).ToArray();
+        if (type.IsArray)
+            return new(type.IsSZArray ? StoredType.ArrayName : $"Array{type.GetArrayRank()}", arguments);
+        var composed = new StoredType(NameOf(type), arguments);
+        if (composed.Depth > StoredType.MaxDepth)
+            return Opaque(type);
+        if (!IsDescribed(type) || set.Find(format, composed) is not null)
+            return composed;
+        var origin = type.IsGenericType ? new Origin(type.Definition, _origin) : null;
+        if (origin?.CountNested() > MaxNestedInstances)
+            return Opaque(type);
+        _waiting.Enqueue((type, composed, origin));
+        return composed;
+    }
+
     private TypeContract Describe(Type type, StoredType name)
     {
         try
         {
             var contract = new TypeContract(format, KindOf(type), name) { DeclaredNames = type.IsEnum ? [] : MemberNames.DeclaredIn(type) };
-            contract.IsChangedByCopy = StoredClass.ChangesByCopy(type);
+            contract.IsChangedByCopy = type.IsReplacedToChange;
             contract.Aliases.AddRange(type.GetCustomAttributes<AliasAttribute>(inherit: false).Select(one => one.Alias));
             if (type.IsEnum)
                 AddValues(type, contract);
-            else if (!type.IsAbstract)
-                AddMembers(type, contract);
-            if (format != StateContract.Binary)
+            else if (!type.IsAbstract && models.Of(type) is ClassModel members)
+                AddMembers(members, contract);
+            else if (!type.IsAbstract && models.Of(type) is CollectionModel items)
+                AddItems(items, contract);
+            if (!IsBinary)
                 contract.FormerNames.AddRange(classes.FormerNamesOf(type).Select(StoredType.Escape));
             if (!type.IsSealed)
                 contract.Subclasses.AddRange(SubclassesOf(type).Select(TypeOf));
@@ -157,18 +213,42 @@ internal abstract class ContractReader(string format, ContractSet set, KnownClas
         }
     }
 
-    private void AddValues(Type type, TypeContract contract)
+    private void AddItems(CollectionModel model, TypeContract contract)
     {
-        contract.Numbers = new(FrameworkTypes.NameOf(Enum.GetUnderlyingType(type)));
-        if (type.IsDefined(typeof(FlagsAttribute), inherit: false))
-            contract.Marks.Add(ContractMarks.Flags);
-        foreach (var field in type.GetFields(BindingFlags.Public | BindingFlags.Static))
+        if (model.Key is { } key)
+            contract.Members.Add(new("(key)", KeyOf(key)));
+        if (model.Item is { } item)
+            contract.Members.Add(new(model.HasTextKeys ? "(value)" : "(item)", TypeOf(item, model.InnerConversion)));
+    }
+
+    private void AddMembers(ClassModel model, TypeContract contract)
+    {
+        contract.Sections = model.Sections;
+        contract.SkippedInitializers = new(() => SkippedInitializers.In(model.Type, classes));
+        if (model.SkipsConstructor)
+            contract.Marks.Add(ContractMarks.NoInitializers);
+        if (model.StoredBase is { } parent)
+            contract.Members.Add(new("base", TypeOf(parent)));
+        foreach (var member in model.Members.Where(one => one.Key.Name != "" && (one.IsWritten || one.IsRead)))
         {
-            var value = field.GetRawConstantValue();
-            var number = value is ulong large ? unchecked((long)large) : Convert.ToInt64(value, CultureInfo.InvariantCulture);
-            var renamed = format == StateContract.Binary ? null : field.GetCustomAttribute<EnumMemberAttribute>()?.Value;
-            contract.Values.Add(new(field.Name, number, string.IsNullOrEmpty(renamed) ? field.Name : renamed));
+            if (!member.IsIdMember)
+                contract.Members.Add(Describe(member));
+            else if (member.IsRead && !contract.Members.Exists(one => one.Name == member.Key.Name && !one.Type.IsComputed))
+                contract.IdMembers.Add(Describe(member));
         }
+    }
+
+    private MemberContract Describe(MemberModel member)
+    {
+        var name = member.Key.Name ?? (MemberNames.Plain(member.Declared!.Name) is [_, ..] plain ? plain : member.Declared.Name);
+        return new(name, member.IsRead ? TypeOf(member.Type, member.Conversion, member.InnerConversion) : StoredType.Computed, member.Place)
+        {
+            HasId = member.HasId,
+            IsRequired = member.IsRequired,
+            IsObsolete = member.IsObsolete,
+            IsFilled = member.Declared?.Has<FilledFromAttribute>() == true,
+            MayBeNull = member.Declared is { ValueType.IsValueType: false, MayBeNull: true },
+        };
     }
 
     /// <summary>An instance of a generic class, and the instance whose member has led to it.</summary>
@@ -189,44 +269,6 @@ internal abstract class ContractReader(string format, ContractSet set, KnownClas
             }
 
             return outermost._nested++;
-        }
-    }
-}
-
-/// <summary>Describes what Orleans' generated binary serializers store.</summary>
-internal sealed class BinaryContractReader(ContractSet set, KnownClasses classes)
-    : ContractReader(StateContract.Binary, set, classes)
-{
-    protected override StoredType CreateBare(Type type)
-    {
-        var isOwnClass = type is { IsEnum: false, IsAbstract: false, IsArray: false } && StoredMembers.IsOfApplication(type);
-        var hasIds = !isOwnClass
-            || type.GetCustomAttribute<GenerateSerializerAttribute>(inherit: false)?.GenerateFieldIds == GenerateFieldIds.None;
-        return hasIds ? Compose(type, (argument, _) => TypeOf(argument)) : Opaque(type);
-    }
-
-    protected override void AddMembers(Type type, TypeContract contract)
-    {
-        var stored = StoredMembers.Of(type)!;
-        contract.Sections = stored.Sections;
-        if (type.IsClass && type.GetConstructor(Type.EmptyTypes) is null)
-            contract.Marks.Add(ContractMarks.NoInitializers);
-        contract.SkippedInitializers = new(() => SkippedInitializers.In(type, Classes));
-
-        // A class such as "Cart : List<Item>" has the items in its first section.
-        var parent = type.BaseType;
-        while (parent is not null && StoredMembers.IsOfApplication(parent))
-            parent = parent.BaseType;
-        if (parent is { IsGenericType: true })
-            contract.Members.Add(new("base", TypeOf(parent)));
-        foreach (var member in stored.All)
-        {
-            var name = MemberNames.Plain(member.Member.Name) is { Length: > 0 } plain ? plain : member.Member.Name;
-            contract.Members.Add(new MemberContract(name, TypeOf(member.Type), (member.Section, member.Id))
-            {
-                HasId = member.HasId,
-                IsObsolete = MemberNames.IsObsolete(member.Member),
-            }.WithMarksOf(member.Member));
         }
     }
 }

@@ -1,6 +1,5 @@
 using System.Globalization;
 using System.IO.Hashing;
-using System.Reflection;
 using System.Text;
 using Orleans.Replication.Groups.Catalog;
 
@@ -56,7 +55,7 @@ internal sealed record StateContract(StateAddress Address, string Format, Stored
 
 /// <summary>A stored member of a class.</summary>
 /// <param name="Name">For JSON, the stored name.</param>
-/// <param name="Place">For the binary serializer: see <see cref="Classes.StoredMember"/>.</param>
+/// <param name="Place">For the binary serializer: see <see cref="Classes.ClassModel.Sections"/>.</param>
 internal sealed record MemberContract(string Name, StoredType Type, (int Section, uint Id) Place = default)
 {
     /// <summary>False for a parameter of a record that is numbered by its position.</summary>
@@ -82,15 +81,6 @@ internal sealed record MemberContract(string Name, StoredType Type, (int Section
 
     /// <summary>True if it is declared as a nullable reference. The text does not have that.</summary>
     public bool MayBeNull { get; init; }
-
-    /// <summary>Returns this member with what its declaration says.</summary>
-    public MemberContract WithMarksOf(MemberInfo? declared) => declared is null ? this : this with
-    {
-        IsFilled = declared.IsDefined(typeof(FilledFromAttribute), inherit: false),
-        MayBeNull = (declared is PropertyInfo property
-            ? new NullabilityInfoContext().Create(property)
-            : new NullabilityInfoContext().Create((FieldInfo)declared)) is { Type.IsValueType: false, ReadState: not NullabilityState.NotNull },
-    };
 }
 
 /// <summary>A value of an enum.</summary>
@@ -139,13 +129,13 @@ internal sealed record TypeContract(string Format, TypeKind Kind, StoredType Typ
     /// <summary>The names of the getters that only earlier builds had, and whose results JSON has stored.</summary>
     public SortedSet<string> Computed { get; init; } = new(StringComparer.OrdinalIgnoreCase);
 
-    /// <summary>See <see cref="Kept.StoredClass.ChangesByCopy"/>. The text does not have that.</summary>
+    /// <summary>True if code replaces an object to change it. The text does not have that.</summary>
     public bool IsChangedByCopy { get; set; }
 
     /// <summary>See <see cref="ContractMarks"/>.</summary>
     public SortedSet<string> Marks { get; init; } = new(StringComparer.Ordinal);
 
-    /// <inheritdoc cref="Classes.StoredMembers.Sections"/>
+    /// <inheritdoc cref="Classes.ClassModel.Sections"/>
     public int Sections { get; set; } = 1;
 
     /// <summary>The integer type of an enum.</summary>

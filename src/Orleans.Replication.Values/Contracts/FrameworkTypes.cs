@@ -1,7 +1,4 @@
-using System.Collections.Concurrent;
-using System.Collections.Frozen;
-using System.Collections.Immutable;
-using System.Collections.ObjectModel;
+using Orleans.Replication.Serialization.Classes;
 using Orleans.Replication.Serialization.Shapes;
 
 namespace Orleans.Replication.Serialization.Contracts;
@@ -15,25 +12,6 @@ internal static class FrameworkTypes
     public const string Bytes = "bytes";
     public const string Object = "object";
 
-    private static readonly Dictionary<Type, string> Keywords = new()
-    {
-        [typeof(sbyte)] = "sbyte",
-        [typeof(short)] = "short",
-        [typeof(int)] = "int",
-        [typeof(long)] = "long",
-        [typeof(byte)] = "byte",
-        [typeof(ushort)] = "ushort",
-        [typeof(uint)] = "uint",
-        [typeof(ulong)] = "ulong",
-        [typeof(float)] = "float",
-        [typeof(double)] = "double",
-        [typeof(decimal)] = "decimal",
-        [typeof(bool)] = "bool",
-        [typeof(char)] = "char",
-        [typeof(string)] = "string",
-        [typeof(object)] = Object,
-    };
-
     // Each type holds the values of those before it. LimitsRange has the exception.
     private static readonly string[] Signed = ["sbyte", "short", "int", "long"];
     private static readonly string[] Unsigned = ["byte", "ushort", "uint", "ulong"];
@@ -42,42 +20,24 @@ internal static class FrameworkTypes
     /// <summary>The classes that a member with the type of an interface usually holds.</summary>
     private static readonly string[] UsualClasses = ["List", StoredType.ArrayName, "HashSet", "Dictionary"];
 
-    /// <summary>The collections of one row have the same binary form.</summary>
-    private static readonly string[][] BinaryForms =
-    [
-        ["List", StoredType.ArrayName, "Queue", "Collection", "Memory", "ReadOnlyMemory"],
-        ["ImmutableList", "ImmutableArray", "ImmutableQueue", "ReadOnlyCollection", "ConcurrentQueue"],
-        ["ImmutableDictionary", "ReadOnlyDictionary", "ConcurrentDictionary"],
-    ];
+    private static readonly Dictionary<string, BinaryForm> Forms = TypeTable.Collections.Values.ToDictionary(NameOf, row => row.Form);
 
     /// <summary>Closed over <c>object</c>, to ask which interfaces they have.</summary>
-    private static readonly Dictionary<string, Type> Collections = new Type[]
-    {
-        typeof(List<>), typeof(HashSet<>), typeof(SortedSet<>), typeof(Queue<>), typeof(LinkedList<>), typeof(Collection<>),
-        typeof(ReadOnlyCollection<>), typeof(ObservableCollection<>), typeof(ImmutableList<>), typeof(ImmutableArray<>),
-        typeof(ImmutableHashSet<>), typeof(ImmutableSortedSet<>), typeof(FrozenSet<>), typeof(ConcurrentQueue<>),
-        typeof(Dictionary<,>), typeof(SortedDictionary<,>), typeof(SortedList<,>), typeof(ConcurrentDictionary<,>),
-        typeof(ReadOnlyDictionary<,>), typeof(ImmutableDictionary<,>), typeof(ImmutableSortedDictionary<,>),
-        typeof(IEnumerable<>), typeof(ICollection<>), typeof(IReadOnlyCollection<>), typeof(IList<>), typeof(IReadOnlyList<>),
-        typeof(ISet<>), typeof(IReadOnlySet<>), typeof(IDictionary<,>), typeof(IReadOnlyDictionary<,>),
-        typeof(IImmutableList<>), typeof(IImmutableSet<>), typeof(IImmutableDictionary<,>),
-    }.Select(open => open.MakeGenericType([.. open.GetGenericArguments().Select(_ => typeof(object))]))
-        .Select(closed => (Name: NameOf(closed), Type: closed))
-        .Append((Name: StoredType.ArrayName, Type: typeof(object[])))
-        .ToDictionary(one => one.Name, one => one.Type);
+    private static readonly Dictionary<string, Type> Collections = TypeTable.Collections.Values
+        .Where(row => row.Traits.HasFlag(TypeTraits.Exchangeable))
+        .ToDictionary(NameOf, row => OfObjects(row.Type));
 
-    private static readonly Dictionary<string, Type> Scalars = Keywords.Keys
-        .Concat([typeof(Guid), typeof(DateTime), typeof(TimeSpan), typeof(TimeOnly), typeof(DateOnly)])
-        .ToDictionary(NameOf);
+    private static readonly Dictionary<string, WireKind> Kinds = TypeTable.Scalars
+        .Where(row => row.Traits.HasFlag(TypeTraits.BuiltIn | TypeTraits.Value)).ToDictionary(row => NameOf(row.Type), row => row.Wire);
 
-    public static string NameOf(Type type) => Keywords.GetValueOrDefault(type) ?? StoredType.Escape(type.Name.Split('`')[0]);
+    public static string NameOf(Type type) => type == typeof(object) ? Object : type.AsScalar?.Keyword ?? StoredType.Escape(type.Name.Split('`')[0]);
 
     /// <summary>Returns the kind that <see cref="WireShape"/> has for a type without a contract.</summary>
     public static WireKind KindOf(StoredType type) => type switch
     {
         { IsOpaque: true } => WireKind.Unknown,
         { Arguments: [_, ..] } => WireKind.Object,
-        _ => Scalars.TryGetValue(type.Name, out var scalar) ? WireShape.KindOf(scalar) : WireKind.Unknown,
+        _ => Kinds.GetValueOrDefault(type.Name, WireKind.Unknown),
     };
 
     public static bool IsNumber(string name) => IsInteger(name) || Fractions.Contains(name);
@@ -127,12 +87,18 @@ internal static class FrameworkTypes
     {
         // Orleans reads an interface as the first of these classes that has it.
         var reader = IsInterface(now) ? Array.Find(UsualClasses, one => IsAssignable(one, now)) : now;
-        return stored == reader || Array.Exists(BinaryForms, row => row.Contains(stored) && row.Contains(reader));
+        var form = Forms.GetValueOrDefault(stored);
+        return stored == reader || (form != BinaryForm.Own && form == Forms.GetValueOrDefault(reader ?? ""));
     }
 
     /// <summary>Like <see cref="ReadsBinary"/>, for JSON without names of classes. A set would drop repeated items.</summary>
     public static bool ReadsJson(string stored, string now) => stored == now
         || (Collections.ContainsKey(stored) && Collections.ContainsKey(now) && (IsSet(stored) || !IsSet(now)));
+
+    private static string NameOf(CollectionType row) => row.Type.IsArray ? StoredType.ArrayName : NameOf(row.Type);
+
+    private static Type OfObjects(Type open) =>
+        open.IsArray ? open : open.MakeGenericType([.. open.GetGenericArguments().Select(_ => typeof(object))]);
 
     private static bool IsSet(string name) => name.EndsWith("Set", StringComparison.Ordinal);
 

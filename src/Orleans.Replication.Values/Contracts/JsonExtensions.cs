@@ -40,7 +40,7 @@ internal sealed class JsonExtensions(KnownClasses classes)
         return false;
     }
 
-    private static bool IsOfApplication(Type type) => type.Assembly != Newtonsoft && StoredMembers.IsOfApplication(type);
+    private static bool IsOfApplication(Type type) => type.Assembly != Newtonsoft && type.IsOfApplication;
 
     /// <summary>True for <c>[JsonConverter(typeof(Own))]</c>, <c>ItemConverterType</c>, <c>NamingStrategyType</c> and the like.</summary>
     private static bool NamesCode(CustomAttributeData attribute)
@@ -90,16 +90,13 @@ internal sealed class JsonExtensions(KnownClasses classes)
 
     private bool TryAddMembers(Type type, Stack<Type> waiting)
     {
-        var fields = type.GetFields(StoredMembers.Own);
-        var properties = type.GetProperties(StoredMembers.Own);
-        var parameters = type.GetConstructors(StoredMembers.Own).SelectMany(one => one.GetParameters()).ToList();
+        var parameters = type.GetConstructors(ReflectionExtensions.Own).SelectMany(one => one.GetParameters()).ToList();
         var attributes = type.CustomAttributes
-            .Concat(fields.Concat<MemberInfo>(properties).SelectMany(member => member.CustomAttributes))
+            .Concat(type.OwnMembers.SelectMany(member => member.CustomAttributes))
             .Concat(parameters.SelectMany(parameter => parameter.CustomAttributes));
         if (attributes.Any(NamesCode))
             return false;
-        var contents = fields.Select(field => field.FieldType)
-            .Concat(properties.Select(property => property.PropertyType))
+        var contents = type.OwnMembers.Select(member => member.ValueType)
             .Concat(parameters.Select(parameter => parameter.ParameterType))
             .Concat(type.GetInterfaces())
             .Concat(classes.JsonSubclassesOf(type))

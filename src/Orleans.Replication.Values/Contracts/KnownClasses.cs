@@ -1,4 +1,5 @@
 using System.Reflection;
+using Orleans.Replication.Serialization.Binary;
 using Orleans.Replication.Serialization.Classes;
 using Orleans.Replication.Serialization.TypeNames;
 using Orleans.Serialization.Activators;
@@ -12,7 +13,7 @@ internal sealed class KnownClasses(TypeManifestOptions manifest, IEnumerable<For
     private readonly ILookup<Type, string> _formerNames = formerNames.ToLookup(former => former.Type, former => former.Name);
     private readonly Dictionary<Assembly, ILookup<Type, Type>> _ofAssemblies = [];
 
-    private ILookup<Type, Type> Serialized => field ??= ByParents(StoredMembers.SerializedIn(manifest));
+    private ILookup<Type, Type> Serialized => field ??= ByParents(BinaryModels.SerializedIn(manifest));
 
     /// <summary>Returns the subclasses that have a serializer, and are neither abstract nor generic.</summary>
     public IEnumerable<Type> SubclassesOf(Type type) => Serialized[type];
@@ -23,7 +24,7 @@ internal sealed class KnownClasses(TypeManifestOptions manifest, IEnumerable<For
     /// </summary>
     public IEnumerable<Type> JsonSubclassesOf(Type type)
     {
-        if (type.IsSealed || type.IsDefined(typeof(GenerateSerializerAttribute), inherit: false) || Serialized.Contains(type))
+        if (type.IsSealed || type.Has<GenerateSerializerAttribute>() || Serialized.Contains(type))
             return Serialized[type];
         if (!_ofAssemblies.TryGetValue(type.Assembly, out var classes))
             _ofAssemblies[type.Assembly] = classes = ByParents(DeclaredTypes.TypesOf(type.Assembly).OfType<Type>());
@@ -32,25 +33,16 @@ internal sealed class KnownClasses(TypeManifestOptions manifest, IEnumerable<For
 
     /// <summary>True if the application creates the objects that the binary serializer fills.</summary>
     public bool HasActivator(Type type) => manifest.Activators
-        .Where(activator => StoredMembers.IsOfApplication(activator))
+        .Where(activator => activator.IsOfApplication)
         .SelectMany(activator => activator.GetInterfaces())
-        .Where(contract => contract.IsGenericType && contract.GetGenericTypeDefinition() == typeof(IActivator<>))
+        .Where(contract => contract.Definition == typeof(IActivator<>))
         .Any(contract => contract.GenericTypeArguments[0].HasSameMetadataDefinitionAs(type));
 
-    public IEnumerable<string> FormerNamesOf(Type type) =>
-        _formerNames[type.IsGenericType ? type.GetGenericTypeDefinition() : type].Distinct();
+    public IEnumerable<string> FormerNamesOf(Type type) => _formerNames[type.Definition].Distinct();
 
     private static ILookup<Type, Type> ByParents(IEnumerable<Type> types) => (
         from type in types.Distinct()
         where type is { IsAbstract: false, ContainsGenericParameters: false }
-        from parent in ParentsOf(type)
+        from parent in type.Levels.Skip(1).Where(level => level != typeof(object)).Concat(type.GetInterfaces())
         select (Parent: parent, Type: type)).ToLookup(pair => pair.Parent, pair => pair.Type);
-
-    private static IEnumerable<Type> ParentsOf(Type type)
-    {
-        for (var parent = type.BaseType; parent is not null && parent != typeof(object); parent = parent.BaseType)
-            yield return parent;
-        foreach (var implemented in type.GetInterfaces())
-            yield return implemented;
-    }
 }

@@ -20,8 +20,8 @@ internal static class SkippedInitializers
         {
             if (IsPrepared(type, classes))
                 return names;
-            for (var owner = type; owner is not null && StoredMembers.IsOfApplication(owner); owner = owner.BaseType)
-                names.UnionWith(owner.GetConstructors(StoredMembers.Own).SelectMany(InitializedBy).Select(MemberNames.Loose));
+            foreach (var owner in type.OwnLevels)
+                names.UnionWith(owner.GetConstructors(ReflectionExtensions.Own).SelectMany(InitializedBy).Select(MemberNames.Loose));
         }
         catch (Exception error) when (error is not OutOfMemoryException)
         {

@@ -44,18 +44,17 @@ internal static class IdMembers
     }
 
     /// <summary>Those of a base class come first, so they keep their names if a subclass gains a member.</summary>
-    private static IEnumerable<MemberInfo> DeclaredIn(Type? type) => type is null || !JsonMember.IsOfApplication(type)
-        ? []
-        : DeclaredIn(type.BaseType).Concat(
-            from member in type.GetFields(StoredMembers.Own).Concat<MemberInfo>(type.GetProperties(StoredMembers.Own))
-            where member.IsDefined(typeof(IdAttribute), inherit: false) && !IsExempt(member)
-            let declared = PropertyOf(member) ?? member
-            where !IsExempt(declared)
-            select declared);
+    private static IEnumerable<MemberInfo> DeclaredIn(Type type) =>
+        from level in type.OwnLevels.Reverse()
+        from member in level.OwnMembers
+        where member.Has<IdAttribute>() && !IsExempt(member)
+        let declared = PropertyOf(member) ?? member
+        where !IsExempt(declared)
+        select declared;
 
     /// <summary>Finds the property of <c>[field: Id(0)]</c>.</summary>
-    private static PropertyInfo? PropertyOf(MemberInfo field) =>
-        Array.Find(field.DeclaringType!.GetProperties(StoredMembers.Own), one => field.Name == $"<{one.Name}>k__BackingField");
+    private static MemberInfo? PropertyOf(MemberInfo field) =>
+        field.DeclaringType!.OwnMembers.FirstOrDefault(one => one is PropertyInfo && one.OwnField == field);
 
     private static bool IsExempt(MemberInfo member) => member.IsDefined(typeof(JsonIgnoreAttribute))
         || member.IsDefined(typeof(NonSerializedAttribute)) || member.IsDefined(typeof(IgnoreDataMemberAttribute))

@@ -3,6 +3,7 @@ using Microsoft.Extensions.Options;
 using Newtonsoft.Json;
 using Newtonsoft.Json.Serialization;
 using Orleans.Replication.Internals;
+using Orleans.Replication.Serialization.Classes;
 using Orleans.Serialization;
 using Orleans.Storage;
 
@@ -174,7 +175,7 @@ internal sealed class JsonContracts : DefaultContractResolver
         var stacks = probe.StoresAll ? StackOrder.For(contract.UnderlyingType) : null;
         if (own is null)
             _internals.SetLastConverter(contract, new RecordConverter(this, _shared, _internals, stacks));
-        else if (JsonMember.IsOfApplication(own.GetType()))
+        else if (own.GetType().IsOfApplication)
             contract.Converter = new RecordConverter(this, _shared, _internals, own);
     }
 

@@ -1,6 +1,5 @@
 using System.Reflection;
 using Newtonsoft.Json;
-using Newtonsoft.Json.Converters;
 using Newtonsoft.Json.Serialization;
 using Orleans.Replication.Serialization.Classes;
 using Orleans.Replication.Serialization.RoundTrips;
@@ -10,48 +9,42 @@ namespace Orleans.Replication.Serialization.Json;
 /// <summary>Orleans' JSON serializer with the settings of one provider, as they are at one moment.</summary>
 internal sealed class JsonFormat : StoredFormat
 {
-    private readonly JsonSerializerSettings _settings;
-    private readonly JsonSerializer _serializer;
-    private readonly Delegate? _defaults = JsonConvert.DefaultSettings;
-    private readonly int _converters;
-    private readonly IContractResolver? _own;
+    private readonly JsonModels _models;
 
     /// <summary>Null if the settings are so unusual that nothing is proven.</summary>
     private readonly PlainJsonClasses? _plain;
 
     public JsonFormat(JsonSerializerSettings settings)
+        : this(new JsonModels(settings, JsonContracts.FindOwn(settings)))
     {
-        _settings = settings;
-        _converters = settings.Converters.Count;
-        _serializer = JsonSerializer.CreateDefault(settings);
-        _own = JsonContracts.FindOwn(settings);
-        if (settings.ContractResolver is JsonContracts && _own is null && _defaults is null && PlainJsonClasses.AreUsual(settings))
+        var isUsual = !_models.HasOwnResolver && JsonConvert.DefaultSettings is null && PlainJsonClasses.AreUsual(settings);
+        if (settings.ContractResolver is JsonContracts && isUsual)
             _plain = new(settings.SerializationBinder);
     }
 
-    /// <summary>False after the application has added a converter, a resolver or default settings, as in a startup task.</summary>
-    public bool IsCurrent => _settings.Converters.Count == _converters && ReferenceEquals(JsonConvert.DefaultSettings, _defaults)
-        && JsonContracts.FindOwn(_settings)?.GetType() == _own?.GetType();
+    private JsonFormat(JsonModels models)
+        : base(models) => _models = models;
+
+    /// <inheritdoc cref="JsonModels.IsCurrent"/>
+    public bool IsCurrent => _models.IsCurrent;
 
     public override bool ReservesKeys => true;
 
-    private IContractResolver Contracts => _own ?? JsonProbe.Plain;
-
     public override ProvenMember[]? ProveClass(Type type)
     {
-        if (_plain is null || HasConverter(type) || ShapeOf(type) is not { Likeness: Likeness.Parts } shape)
+        if (_plain is null || HasConverter(type) || Of(type) is not { Mode: ComparisonMode.Parts } compared)
             return null;
         var members = _plain.Prove(type, HasConverter);
-        var isWhole = members is not null && members.All(one => IsAutomatic(one.Member))
-            && !shape.Members.Except(members.Select(one => one.Member)).Any();
+        var isWhole = members is not null && members.All(one => one.Member.IsAutomatic)
+            && !compared.Members.Except(members.Select(one => one.Member)).Any();
         return isWhole ? members : null;
     }
 
     public override bool ProveBuiltIn(Type type) =>
-        _plain is not null && !HasConverter(type) && (Scalars.IsScalar(type) || _plain.CanName(type));
+        _plain is not null && !HasConverter(type) && (type.Is(TypeTraits.BuiltIn) || _plain.CanName(type));
 
     /// <summary>JSON stores no type for a scalar.</summary>
-    public override bool KeepsType(Type declared, Type actual) => !Scalars.IsScalar(actual) && !HasConverter(declared)
+    public override bool KeepsType(Type declared, Type actual) => !actual.Is(TypeTraits.BuiltIn) && !HasConverter(declared)
         && JsonProbe.Plain.ResolveContract(declared).GetType() == JsonProbe.Plain.ResolveContract(actual).GetType();
 
     /// <summary>A converter may fail at null, as Orleans' one for grain references does.</summary>
@@ -62,59 +55,38 @@ internal sealed class JsonFormat : StoredFormat
         var isSet = member is FieldInfo { IsPublic: true, IsInitOnly: false } or PropertyInfo { SetMethod.IsPublic: true };
         if (!isSet && !member.IsDefined(typeof(JsonPropertyAttribute)))
         {
-            var remedy = _own is null && !member.IsDefined(typeof(IdAttribute)) ? "an [Id]" : "a setter and [JsonProperty]";
+            var remedy = !_models.HasOwnResolver && !member.IsDefined(typeof(IdAttribute)) ? "an [Id]" : "a setter and [JsonProperty]";
             return $"Give it {remedy}. If it need not be stored, mark it [JsonIgnore].";
         }
 
         return "If it has an initial value, remove that, and set it when you create the state. Otherwise JSON may not know its type: "
             + "store an array, a List, a Dictionary, or a class with a constructor that JSON can call."
-            + (_own is null ? "" : " With your own resolver, a stack must be a list.");
+            + (_models.HasOwnResolver ? " With your own resolver, a stack must be a list." : "");
     }
 
     protected override bool IsConverted(Type type)
     {
-        var changesTimes = _serializer.DateTimeZoneHandling != DateTimeZoneHandling.RoundtripKind || !PlainJsonClasses.HasIsoTimes(_serializer);
+        var serializer = _models.Serializer;
+        var changesTimes = serializer.DateTimeZoneHandling != DateTimeZoneHandling.RoundtripKind || !PlainJsonClasses.HasIsoTimes(serializer);
         if (changesTimes && (type == typeof(DateTime) || type == typeof(DateTimeOffset)))
             return true;
-        return MayChangeValue(FindConverter(type)) || (type.IsValueType && MayChangeValue(FindConverter(NullableOf(type))));
+        return base.IsConverted(type) || (type.IsValueType && base.IsConverted(NullableOf(type)));
     }
 
-    protected override MemberInfo[]? FindMembers(Type type)
+    protected override bool LooksStored(MemberInfo member) => member.IsDefined(typeof(IdAttribute));
+
+    /// <summary>The application decides with an attribute, or by leaving a member out in its resolver.</summary>
+    protected override IEnumerable<MemberInfo> LeftOutOf(Type type)
     {
-        var contract = Contracts.ResolveContract(type);
-        if (contract is not (JsonObjectContract or JsonArrayContract or JsonDictionaryContract) || HasCallbacks(contract)
-            || MayChangeValue(((JsonContainerContract)contract).ItemConverter))
-            return null;
+        var marked = type.OwnLevels.SelectMany(level => level.OwnMembers)
+            .Where(member => member.IsDefined(typeof(JsonExtensionDataAttribute)) || member.IsDefined(typeof(JsonConverterAttribute)));
+        return _models.HasOwnResolver ? marked.Concat(WrittenBy(JsonProbe.Plain).Except(WrittenBy(_models.WholeResolver))) : marked;
 
-        var written = WrittenBy(contract);
-        var members = written.Where(one => one.HoldsValue).Select(one => one.Declared)
-            .Union(DeclaredIn(type).Where(member => member.IsDefined(typeof(IdAttribute))))
-            .Where(member => !IsTransient(member)).ToList();
-        if (members.Exists(HasSetterWithCode))
-            return null;
-
-        // The application decides about these members: with a converter, with a condition, or by leaving them out in its resolver.
-        var decided = written.Where(one => one.Property.ShouldSerialize is not null || one.Property.GetIsSpecified is not null
-            || MayChangeValue(one.Property.Converter) || MayChangeValue(one.Property.ItemConverter));
-        var leftOut = WrittenBy(JsonProbe.Plain.ResolveContract(type)).ExceptBy(written.Select(one => one.Declared), one => one.Declared);
-        members.RemoveAll(member => member.IsDefined(typeof(JsonExtensionDataAttribute)) || member.IsDefined(typeof(JsonConverterAttribute)));
-        return [.. members.Except(decided.Concat(leftOut).Select(one => one.Declared))];
+        IEnumerable<MemberInfo> WrittenBy(IContractResolver resolver) =>
+            resolver.ResolveContract(type) is JsonObjectContract found ? JsonMember.Of(found).Select(one => one.Declared) : [];
     }
-
-    private static List<JsonMember> WrittenBy(JsonContract contract) => contract is JsonObjectContract found ? [.. JsonMember.Of(found)] : [];
 
     private static Type NullableOf(Type type) => Nullable.GetUnderlyingType(type) is null ? typeof(Nullable<>).MakeGenericType(type) : type;
 
-    private static bool HasCallbacks(JsonContract contract) =>
-        contract.OnSerializingCallbacks.Count + contract.OnSerializedCallbacks.Count + contract.OnDeserializingCallbacks.Count
-        + contract.OnDeserializedCallbacks.Count + contract.OnErrorCallbacks.Count > 0;
-
-    /// <summary>Orleans' converters and the names of enums give each value back.</summary>
-    private static bool MayChangeValue(JsonConverter? converter) =>
-        converter is not (null or StringEnumConverter) && StoredMembers.IsOfApplication(converter.GetType());
-
-    private bool HasConverter(Type type) => FindConverter(type) is not null || IsConverted(type);
-
-    private JsonConverter? FindConverter(Type type) =>
-        Contracts.ResolveContract(type).Converter ?? _serializer.Converters.FirstOrDefault(converter => converter.CanConvert(type));
+    private bool HasConverter(Type type) => _models.ConversionOf(type) != Conversion.None || IsConverted(type);
 }

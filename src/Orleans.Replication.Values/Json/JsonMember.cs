@@ -1,6 +1,5 @@
 using System.Collections;
 using System.Reflection;
-using System.Runtime.CompilerServices;
 using Newtonsoft.Json;
 using Newtonsoft.Json.Serialization;
 using Orleans.Replication.Serialization.Classes;
@@ -20,8 +19,7 @@ internal sealed record JsonMember(JsonObjectContract Owner, JsonProperty Propert
         UsesParameters(Owner) && Owner.CreatorParameters.GetClosestMatchProperty(Property.PropertyName!) is not null;
 
     /// <summary>True if it only holds a value: no code of the application runs when it is set.</summary>
-    public bool IsPlain => Declared is not PropertyInfo property || IdMembers.IsSetThroughField(Property)
-        || (property.SetMethod ?? property.GetMethod)!.IsDefined(typeof(CompilerGeneratedAttribute));
+    public bool IsPlain => Declared is { HasSetterWithCode: false, MayCompute: false } || IdMembers.IsSetThroughField(Property);
 
     /// <summary>False for a getter that computes its value.</summary>
     public bool HoldsValue => IsPlain || IsParameter || Declared is PropertyInfo { SetMethod: not null };
@@ -33,12 +31,12 @@ internal sealed record JsonMember(JsonObjectContract Owner, JsonProperty Propert
     /// <summary>True if it is only read because it has an [Id]. That includes the <see cref="IdMembers"/>.</summary>
     public bool HasPrivateSetter => IdMembers.Contains(Property)
         || (!Property.HasMemberAttribute && Declared is PropertyInfo { SetMethod.IsPublic: false }
-            && Declared.IsDefined(typeof(IdAttribute)) && IsOfApplication(Declared.DeclaringType!));
+            && Declared.IsDefined(typeof(IdAttribute)) && Declared.DeclaringType!.IsOfApplication);
 
     /// <summary>True if it may keep a collection to which JSON adds the stored items, and no attribute decides that.</summary>
     public bool HoldsCollection => Type is { IsArray: false, IsValueType: false, Namespace: not "System.Collections.Immutable" }
         && Type != typeof(string) && Type.IsAssignableTo(typeof(IEnumerable)) && !StackOrder.IsStack(Type)
-        && Property is { Converter: null, ObjectCreationHandling: null } && IsOfApplication(Declared.DeclaringType!)
+        && Property is { Converter: null, ObjectCreationHandling: null } && Declared.DeclaringType!.IsOfApplication
         && (HoldsValue || Getters.FindField(this) is not null);
 
     /// <summary>True for a number, a flag, a text or a date.</summary>
@@ -51,10 +49,6 @@ internal sealed record JsonMember(JsonObjectContract Owner, JsonProperty Propert
     /// <summary>The value that Orleans' settings leave out.</summary>
     public object? Omitted => Property.DefaultValue ?? Default;
 
-    public bool MayBeNull => (Declared is PropertyInfo property
-        ? new NullabilityInfoContext().Create(property)
-        : new NullabilityInfoContext().Create((FieldInfo)Declared)).ReadState != NullabilityState.NotNull;
-
     public static IEnumerable<JsonMember> Of(JsonObjectContract owner) =>
         from property in owner.Properties
         where property is { Ignored: false, Readable: true }
@@ -64,13 +58,10 @@ internal sealed record JsonMember(JsonObjectContract Owner, JsonProperty Propert
 
     /// <returns>Null for a parameter of a constructor, and for a property that a resolver has made up.</returns>
     public static MemberInfo? FindDeclared(JsonProperty property) =>
-        property.DeclaringType?.GetMember(property.UnderlyingName ?? "", StoredMembers.Own).FirstOrDefault();
+        property.DeclaringType?.GetMember(property.UnderlyingName ?? "", ReflectionExtensions.Own).FirstOrDefault();
 
     public static bool UsesParameters(JsonObjectContract contract) =>
         contract.CreatorParameters.Count > 0 && (contract.OverrideCreator is not null || contract.DefaultCreator is null);
-
-    /// <summary>False for the classes of .NET and of Orleans, which stay as their authors have tested them.</summary>
-    public static bool IsOfApplication(Type type) => StoredMembers.IsOfApplication(type);
 
     public bool SkipsNull(JsonSerializerSettings given) =>
         (Property.NullValueHandling ?? Owner.ItemNullValueHandling ?? given.NullValueHandling) == NullValueHandling.Ignore;
@@ -80,7 +71,7 @@ internal sealed record JsonMember(JsonObjectContract Owner, JsonProperty Propert
     public void IncludeDefaults(JsonSerializerSettings given, bool withNull = false)
     {
         Property.DefaultValueHandling ??= given.DefaultValueHandling & DefaultValueHandling.Populate;
-        if (withNull || MayBeNull)
+        if (withNull || Declared.MayBeNull)
             Property.NullValueHandling ??= Owner.ItemNullValueHandling ?? NullValueHandling.Include;
     }
 

@@ -4,6 +4,7 @@ using System.Collections.ObjectModel;
 using System.Reflection;
 using Newtonsoft.Json;
 using Newtonsoft.Json.Serialization;
+using Orleans.Replication.Serialization.Classes;
 
 namespace Orleans.Replication.Serialization.Json;
 
@@ -54,7 +55,7 @@ internal sealed class JsonProbe(JsonSerializerSettings given, DefaultContractRes
 
     public static bool IsList(object value) => IsList(value.GetType());
 
-    public static bool IsList(Type type) => Is(type, typeof(List<>));
+    public static bool IsList(Type type) => type.Definition == typeof(List<>);
 
     /// <summary>Empties a collection that <see cref="IsFillable"/>, unless it refuses that.</summary>
     public static void Clear(object collection)
@@ -69,7 +70,7 @@ internal sealed class JsonProbe(JsonSerializerSettings given, DefaultContractRes
     }
 
     public static bool IsView(object value) =>
-        Is(value.GetType(), typeof(ReadOnlyCollection<>)) || Is(value.GetType(), typeof(ReadOnlyDictionary<,>));
+        value.GetType().Definition == typeof(ReadOnlyCollection<>) || value.GetType().Definition == typeof(ReadOnlyDictionary<,>);
 
     /// <summary>Returns the converter of a type, from its attribute or from the settings.</summary>
     public JsonConverter? FindConverter(Type type) => Contracts.ResolveContract(type).Converter
@@ -77,14 +78,14 @@ internal sealed class JsonProbe(JsonSerializerSettings given, DefaultContractRes
 
     /// <summary>True if a class has the forms of cluster version 9. A converter may not expect them.</summary>
     public bool StoresAllOf(JsonObjectContract contract) => StoresAll && contract.ItemConverter is null
-        && JsonMember.IsOfApplication(contract.CreatedType) && FindConverter(contract.CreatedType) is null;
+        && contract.CreatedType.IsOfApplication && FindConverter(contract.CreatedType) is null;
 
     /// <summary>True if the 0, false or null of a member is stored whatever its initial value is. No code can refuse it.</summary>
     public bool StoresDefault(JsonMember member)
     {
         var property = member.Property;
         if (!StoresAll || member is not { IsPlain: true, HasSimpleType: true, Property.Converter: null }
-            || !JsonMember.IsOfApplication(member.Declared.DeclaringType!) || !StoresAllOf(member.Owner)
+            || !member.Declared.DeclaringType!.IsOfApplication || !StoresAllOf(member.Owner)
             || FindConverter(member.Type) is not null)
             return false;
         var required = property.IsRequiredSpecified ? property.Required : member.Owner.ItemRequired;
@@ -147,7 +148,7 @@ internal sealed class JsonProbe(JsonSerializerSettings given, DefaultContractRes
         {
             JsonArrayContract { CollectionItemType: { } item } when HasUncreatedItem(item) => true,
             JsonDictionaryContract { DictionaryValueType: { } item } when HasUncreatedItem(item) => true,
-            JsonArrayContract { DefaultCreator: null } when !JsonMember.IsOfApplication(type) =>
+            JsonArrayContract { DefaultCreator: null } when !type.IsOfApplication =>
                 Try(() => JsonConvert.DeserializeObject("[]", type, Settings)) is null,
             _ => !CanCreate(type),
         };
@@ -169,9 +170,7 @@ internal sealed class JsonProbe(JsonSerializerSettings given, DefaultContractRes
     }
 
     private static PropertyInfo? FindReadOnlyFlag(Type type) =>
-        Array.Find(type.GetInterfaces(), one => Is(one, typeof(ICollection<>)))?.GetProperty(nameof(ICollection<>.IsReadOnly));
-
-    private static bool Is(Type type, Type definition) => type.IsGenericType && type.GetGenericTypeDefinition() == definition;
+        Array.Find(type.GetInterfaces(), one => one.Definition == typeof(ICollection<>))?.GetProperty(nameof(ICollection<>.IsReadOnly));
 
     /// <summary>An object with only a copy of one member, which has the default of its type.</summary>
     private sealed class Trial(JsonMember member) : IContractResolver, IValueProvider

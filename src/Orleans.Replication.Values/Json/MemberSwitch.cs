@@ -1,6 +1,7 @@
 using System.Collections;
 using Newtonsoft.Json;
 using Newtonsoft.Json.Serialization;
+using Orleans.Replication.Serialization.Classes;
 
 namespace Orleans.Replication.Serialization.Json;
 
@@ -40,7 +41,7 @@ internal sealed class MemberSwitch : IValueProvider
         HasOwnField = member.HasOwnField;
         IsParameter = member.IsParameter;
         CanSet = probe.CanSet(member);
-        if (!JsonMember.IsOfApplication(member.Declared.DeclaringType!))
+        if (!member.Declared.DeclaringType!.IsOfApplication)
             return;
         IsSimple = CanSet && _isPlain && Converter is null && member.HasSimpleType;
         IsTurned = false;
@@ -50,7 +51,7 @@ internal sealed class MemberSwitch : IValueProvider
         MayBeSwapped = _isCleared && CanSet && HasOwnField && JsonMember.Of(member.Owner).Any(one => !one.IsPlain && probe.CanSet(one));
 
         // The defaults must reach SetValue, which decides about them.
-        var mayBeNull = member.MayBeNull || probe.StoresNull(member);
+        var mayBeNull = member.Declared.MayBeNull || probe.StoresNull(member);
         if (!CanSet || (Omitted is null && !mayBeNull)
             || (mayBeNull && Converter is null && probe.FindConverter(member.Type) is not null && !probe.ReadsDefault(member)))
             return;

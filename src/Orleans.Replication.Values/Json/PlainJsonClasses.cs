@@ -103,13 +103,13 @@ internal sealed partial class PlainJsonClasses(ISerializationBinder? binder)
     /// <param name="second">Another new owner, which must share no object with the first.</param>
     private static bool IsFresh(JsonMember member, object first, object second, HashSet<object> seen, int depth)
     {
-        if (member.ValueIn(first) is not { } initial || Scalars.IsScalar(initial.GetType()) || member.Type.IsArray)
+        if (member.ValueIn(first) is not { } initial || initial.GetType().Is(TypeTraits.BuiltIn) || member.Type.IsArray)
             return true;
         var twin = member.ValueIn(second);
         if (initial is ValueType || initial.GetType() != member.Type || twin is null || !seen.Add(initial) || !seen.Add(twin))
             return false;
         if (initial is IEnumerable)
-            return ClassFields.Of(member.Type).HasItems && !JsonProbe.HasItems(initial) && HasDefaultComparer(initial);
+            return member.Type.HasItems && !JsonProbe.HasItems(initial) && HasDefaultComparer(initial);
 
         if (depth == MaxInitialDepth || JsonProbe.Plain.ResolveContract(member.Type) is not JsonObjectContract inner
             || CreateBlank(inner) is not { } blank)

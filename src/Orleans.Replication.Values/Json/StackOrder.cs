@@ -82,11 +82,11 @@ internal abstract class StackOrder : JsonConverter
     {
         if (member.Declared is PropertyInfo { SetMethod: { } setter })
             yield return setter;
-        foreach (var constructor in member.IsParameter ? member.Owner.CreatedType.GetConstructors(StoredMembers.Own) : [])
+        foreach (var constructor in member.IsParameter ? member.Owner.CreatedType.GetConstructors(ReflectionExtensions.Own) : [])
             yield return constructor;
         for (var type = member.Owner.CreatedType; type is not null; type = type.BaseType)
         {
-            foreach (var method in type.GetMethods(StoredMembers.Own).Where(one => one.IsDefined(typeof(OnDeserializedAttribute))))
+            foreach (var method in type.GetMethods(ReflectionExtensions.Own).Where(one => one.IsDefined(typeof(OnDeserializedAttribute))))
                 yield return method;
         }
     }

@@ -2,6 +2,7 @@ using System.Collections;
 using System.Collections.Concurrent;
 using Newtonsoft.Json;
 using Newtonsoft.Json.Serialization;
+using Orleans.Replication.Serialization.Classes;
 
 namespace Orleans.Replication.Serialization.Json;
 
@@ -36,12 +37,12 @@ internal sealed class StoredDefaults(JsonProbe probe, SharedObjects shared, Json
             StoreSimple(contract);
     }
 
-    private static bool HidesDefault(JsonMember member, object? initial) => (initial is not null && member.MayBeNull)
+    private static bool HidesDefault(JsonMember member, object? initial) => (initial is not null && member.Declared.MayBeNull)
         || (member.Omitted is { } omitted && JsonProbe.Try(() => omitted.Equals(initial)) is not true);
 
     private JsonObjectContract? FindClass(JsonContract contract) =>
         contract is JsonObjectContract { CreatedType.IsAbstract: false } found
-        && JsonMember.IsOfApplication(found.CreatedType) && probe.FindConverter(found.CreatedType) is null
+        && found.CreatedType.IsOfApplication && probe.FindConverter(found.CreatedType) is null
             ? found
             : null;
 
@@ -94,7 +95,7 @@ internal sealed class StoredDefaults(JsonProbe probe, SharedObjects shared, Json
     private void MarkInitial(JsonMember member, Blanks blanks, Func<Type, JsonContract> contractOf)
     {
         var initial = member.ValueIn(blanks.First);
-        if (advice.IsMovingOut && initial is string && member is { Property.Writable: true, MayBeNull: false } && probe.StoresNull(member))
+        if (advice.IsMovingOut && initial is string && member is { Property.Writable: true, Declared.MayBeNull: false } && probe.StoresNull(member))
             WarnAtNull(member);
         if (member.Property.Writable && HidesDefault(member, initial) && !TryStore(member) && initial is not IEnumerable)
             advice.LosesDefault(member);
@@ -120,15 +121,15 @@ internal sealed class StoredDefaults(JsonProbe probe, SharedObjects shared, Json
     {
         var property = member.Property;
         var empty = member.Default;
-        var isOwnStruct = empty is not (null or Enum) && JsonMember.IsOfApplication(member.Type);
-        if (empty is null && !member.MayBeNull ? property.DefaultValue is null : !isOwnStruct && !probe.ReadsDefault(member))
+        var isOwnStruct = empty is not (null or Enum) && member.Type.IsOfApplication;
+        if (empty is null && !member.Declared.MayBeNull ? property.DefaultValue is null : !isOwnStruct && !probe.ReadsDefault(member))
             return false;
         if (member is { IsPlain: false } or { IsParameter: true } && property.ValueProvider is not Suspecting)
             property.ValueProvider = new Suspecting(property.ValueProvider!, empty);
         var isStored = (property.DefaultValueHandling ?? probe.Given.DefaultValueHandling) == DefaultValueHandling.Include;
         if (isOwnStruct && !isStored)
             TryDefaultWhenWritten(member, hasBlank: !JsonMember.UsesParameters(member.Owner));
-        if (!isStored || _simple.ContainsKey(property) || (member.MayBeNull && member.SkipsNull(probe.Given)))
+        if (!isStored || _simple.ContainsKey(property) || (member.Declared.MayBeNull && member.SkipsNull(probe.Given)))
             advice.NeedsDefaults(member);
         member.IncludeDefaults(probe.Given);
         return true;

@@ -3,6 +3,7 @@ using System.Collections.Concurrent;
 using System.Reflection;
 using Newtonsoft.Json;
 using Newtonsoft.Json.Serialization;
+using Orleans.Replication.Serialization.Classes;
 
 namespace Orleans.Replication.Serialization.Json;
 
@@ -29,7 +30,7 @@ internal sealed class WritingContracts(
     protected override JsonObjectContract CreateObjectContract(Type objectType)
     {
         var contract = base.CreateObjectContract(objectType);
-        if (!JsonMember.IsOfApplication(contract.CreatedType))
+        if (!contract.CreatedType.IsOfApplication)
             return contract;
         var storesAll = probe.StoresAllOf(contract);
         if (storesAll)
@@ -52,7 +53,7 @@ internal sealed class WritingContracts(
         var property = base.CreateProperty(member, memberSerialization);
         var type = property.PropertyType!;
         var mayNest = (!type.IsValueType || type.IsGenericType) && type != typeof(string);
-        if (mayNest && JsonMember.IsOfApplication(member.DeclaringType!))
+        if (mayNest && member.DeclaringType!.IsOfApplication)
         {
             var isWanted = property.ShouldSerialize;
             property.ShouldSerialize = owner => JsonWatch.MayGoDeeper() && isWanted?.Invoke(owner) != false;

@@ -1,9 +1,7 @@
 using System.Buffers;
 using System.Buffers.Binary;
 using System.Collections;
-using System.Collections.Concurrent;
 using System.Globalization;
-using System.Reflection;
 using System.Text;
 using Orleans.Replication.Serialization.Binary;
 using Orleans.Replication.Serialization.Classes;
@@ -26,7 +24,7 @@ internal sealed class BinaryRecords(RecordedTypes types, SerializerSessionPool s
     /// <summary>A surrogate can hold a collection that has a surrogate too.</summary>
     private const int MaxSurrogates = 4;
 
-    private readonly ConcurrentDictionary<Type, StoredClass?> _classes = [];
+    private readonly BinaryModels _models = new(sessions.CodecProvider);
 
     /// <remarks>The recorded shapes show that. A record without them is older than any build that can return.</remarks>
     public override bool MayHaveUnknown(Type declared, ReadOnlySpan<byte> record)
@@ -73,7 +71,7 @@ internal sealed class BinaryRecords(RecordedTypes types, SerializerSessionPool s
         return [.. bytes.WrittenSpan, Marker, .. Encoding.Latin1.GetBytes(string.Concat(shapes))];
     }
 
-    public override StoredClass? ClassOf(Type type) => _classes.GetOrAdd(type, static (type, self) => self.Describe(type), this);
+    public override ClassModel? ClassOf(Type type) => _models.Of(type) is ClassModel { IsIncomplete: false } model ? model : null;
 
     public override List<ItemNodes>? ItemsOf(RecordNode node, Type collection)
     {
@@ -136,52 +134,9 @@ internal sealed class BinaryRecords(RecordedTypes types, SerializerSessionPool s
             return both;
         both = united[(own, former)] = WireShape.OfClass(Math.Max(own.Sections, former.Sections));
         foreach (var (place, member) in own.Members)
-            both.Members[place] = former.Members.TryGetValue(place, out var other) ? (Unite(member.Shape, other.Shape, united), null) : member;
+            both.Members[place] = former.Members.TryGetValue(place, out var other) ? new(Unite(member.Shape, other.Shape, united)) : member;
         foreach (var (place, member) in former.Members.Where(member => !own.Members.ContainsKey(member.Key)))
-            both.Members[place] = (Unite(own: null, member.Shape, united), null);
+            both.Members[place] = new(Unite(own: null, member.Shape, united));
         return both;
-    }
-
-    private static ClassMember Describe(MemberInfo member) => member switch
-    {
-        FieldInfo field => new(field.Name, field.FieldType, field.GetValue),
-        _ => new(member.Name, ((PropertyInfo)member).PropertyType, ((PropertyInfo)member).GetValue),
-    };
-
-    /// <summary>Tuples and pairs have no members to keep, but lead to objects that may have some.</summary>
-    private static StoredClass? DescribeTuple(Type type)
-    {
-        var isPair = type.IsGenericType && type.GetGenericTypeDefinition() == typeof(KeyValuePair<,>);
-        if (!isPair && (type.Namespace != nameof(System) || !type.IsAssignableTo(typeof(System.Runtime.CompilerServices.ITuple))))
-            return null;
-        var names = isPair ? ["Key", "Value"] : Enumerable.Range(0, 8).Select(id => $"Item{id}").ToArray();
-        var members = Array.ConvertAll(names, name => type.GetMember(name) is [var member] ? Describe(member) : null);
-        return new(type, key => members.ElementAtOrDefault((int)key.Id), _ => false);
-    }
-
-    private StoredClass? Describe(Type type)
-    {
-        if (StoredMembers.Of(type) is not { } stored)
-            return DescribeTuple(type);
-        if (type.GetCustomAttribute<GenerateSerializerAttribute>(inherit: false)!.GenerateFieldIds != GenerateFieldIds.None
-            || sessions.CodecProvider.TryGetCodec(type)?.GetType().Namespace?.StartsWith("OrleansCodeGen", StringComparison.Ordinal) != true)
-            return null;
-
-        // A base class with a codec of its own, such as a list, has fields that no member describes.
-        var parent = type.BaseType;
-        while (parent is not null && parent.IsDefined(typeof(GenerateSerializerAttribute), inherit: false))
-            parent = parent.BaseType;
-        var firstSection = parent == typeof(object) || parent == typeof(ValueType) ? 0 : stored.Sections - 1;
-        Dictionary<MemberKey, ClassMember> members = [];
-        foreach (var member in stored.All)
-        {
-            // A base class can have a member with the same name.
-            var described = Describe(member.Member);
-            var isTaken = members.Values.Any(other => other.Name == described.Name);
-            var key = new MemberKey(Name: null, member.Section, member.Id);
-            members[key] = isTaken ? described with { Name = $"{described.Name}{member.Section}" } : described;
-        }
-
-        return new(type, members.GetValueOrDefault, key => key.Section >= firstSection);
     }
 }

@@ -1,5 +1,6 @@
 using System.Collections;
 using System.Runtime.CompilerServices;
+using Orleans.Replication.Serialization.Classes;
 using Orleans.Replication.Serialization.Records;
 
 namespace Orleans.Replication.Serialization.Kept;
@@ -97,7 +98,7 @@ internal sealed class BoundRecord
     }
 
     /// <summary>True for a view such as <c>_items.AsReadOnly()</c>. It is a new object each time, but its items are not.</summary>
-    private static bool ShowsOwnItems(object? view, ClassMember member, object owner) =>
+    private static bool ShowsOwnItems(object? view, MemberModel member, object owner) =>
         view is ICollection first && member.ValueIn(owner) is ICollection second
         && Enumerate(first, first is IDictionary) is [{ Value: not null } one, ..]
         && Enumerate(second, second is IDictionary) is [var other, ..] && ReferenceEquals(one.Value, other.Value);
@@ -117,7 +118,7 @@ internal sealed class BoundRecord
             BindItems(stored, items);
     }
 
-    private void BindMembers(RecordNode node, StoredClass owner, object value)
+    private void BindMembers(RecordNode node, ClassModel owner, object value)
     {
         foreach (var field in node.Fields!)
         {

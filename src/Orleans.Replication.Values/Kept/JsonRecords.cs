@@ -1,17 +1,14 @@
 using System.Collections;
 using System.Collections.Concurrent;
-using System.Reflection;
 using System.Reflection.Metadata;
 using System.Runtime.CompilerServices;
 using System.Text;
 using System.Text.Json;
 using Newtonsoft.Json;
-using Newtonsoft.Json.Serialization;
 using Orleans.Replication.Raft.StateMachine;
 using Orleans.Replication.Serialization.Classes;
+using Orleans.Replication.Serialization.Json;
 using Orleans.Replication.Serialization.Records;
-using JsonProperty = Newtonsoft.Json.Serialization.JsonProperty;
-using JsonSerializer = Newtonsoft.Json.JsonSerializer;
 
 namespace Orleans.Replication.Serialization.Kept;
 
@@ -27,8 +24,7 @@ internal sealed class JsonRecords(JsonSerializerSettings settings) : RecordForma
     private readonly ConcurrentDictionary<Type, Layout> _layouts = [];
     private readonly ConcurrentDictionary<byte[], Layout?> _named = new(ByteKeyComparer.Instance);
 
-    /// <summary>Has the resolver and the converters of the settings, and of <see cref="JsonConvert.DefaultSettings"/>.</summary>
-    private JsonSerializer Serializer => field ??= JsonSerializer.CreateDefault(settings);
+    private JsonModels Models => field = field is { IsCurrent: true } ? field : new(settings, JsonContracts.FindOwn(settings));
 
     public override bool MayHaveUnknown(Type declared, ReadOnlySpan<byte> record)
     {
@@ -49,7 +45,7 @@ internal sealed class JsonRecords(JsonSerializerSettings settings) : RecordForma
     public override byte[] Write(ParsedRecord record, Dictionary<string, string> formerShapes, Func<RecordNode, RecordNode> resolve) =>
         JsonNodes.Write(record.Root, resolve);
 
-    public override StoredClass? ClassOf(Type type) => LayoutOf(type).Class;
+    public override ClassModel? ClassOf(Type type) => LayoutOf(type).Class;
 
     public override List<ItemNodes>? ItemsOf(RecordNode node, Type collection)
     {
@@ -71,44 +67,6 @@ internal sealed class JsonRecords(JsonSerializerSettings settings) : RecordForma
         return type.IsEnum && text is not null ? (Enum.TryParse(type, text, out var value) ? TextOf(value) : null) : text;
     }
 
-    /// <summary>Our own converters only change how a value is read.</summary>
-    private static bool IsForeign(JsonConverter? converter) =>
-        converter is not null && converter.GetType().Assembly != typeof(JsonRecords).Assembly;
-
-    private static ClassMember Describe(JsonProperty property, JsonObjectContract owner)
-    {
-        var declared = property.DeclaringType?.GetMember(property.UnderlyingName ?? "", StoredMembers.Own).FirstOrDefault();
-        var isOpaque = IsForeign(property.Converter ?? owner.ItemConverter) || IsForeign(property.ItemConverter);
-        var getter = property is { Readable: true, ValueProvider: { } values } && !isOpaque ? values.GetValue : (Func<object, object?>?)null;
-        return new(property.UnderlyingName ?? property.PropertyName!, property.PropertyType ?? typeof(object), getter)
-        {
-            MayCompute = declared is PropertyInfo { SetMethod: null, GetMethod: { } code } && !code.IsDefined(typeof(CompilerGeneratedAttribute)),
-        };
-    }
-
-    private static StoredClass Describe(JsonObjectContract contract)
-    {
-        var members = new Dictionary<string, ClassMember>(StringComparer.Ordinal);
-        var properties = contract.Properties.Where(one => one is { Ignored: false, PropertyName: not (null or ['$', ..]) }).ToList();
-        foreach (var property in properties)
-            members[property.PropertyName!] = Describe(property, contract);
-
-        // A record may be older than the default settings, and have the declared names.
-        foreach (var property in properties.Where(one => JsonConvert.DefaultSettings is not null && one.UnderlyingName is not null))
-            members.TryAdd(property.UnderlyingName!, members[property.PropertyName!]);
-        foreach (var parameter in contract.CreatorParameters.Where(one => one.PropertyName is not null))
-        {
-            if (!members.Keys.Contains(parameter.PropertyName, StringComparer.OrdinalIgnoreCase))
-                members[parameter.PropertyName!] = new(parameter.PropertyName!, typeof(object), Getter: null);
-        }
-
-        var inAnyCase = members.DistinctBy(one => one.Key, StringComparer.OrdinalIgnoreCase).ToDictionary(StringComparer.OrdinalIgnoreCase);
-        return new(
-            contract.CreatedType,
-            key => key.Name is { } name ? members.GetValueOrDefault(name) ?? inAnyCase.GetValueOrDefault(name) : null,
-            key => key.Name is not (null or ['$', ..]) && contract.ExtensionDataSetter is null);
-    }
-
     private Layout LayoutOf(Type type) => _layouts.GetOrAdd(type, static (type, self) => self.CreateLayout(type), this);
 
     private Layout CreateLayout(Type type)
@@ -119,16 +77,12 @@ internal sealed class JsonRecords(JsonSerializerSettings settings) : RecordForma
             return Opaque;
         try
         {
-            var contract = Serializer.ContractResolver.ResolveContract(type);
-            if (type.IsDefined(typeof(JsonConverterAttribute)) || IsForeign(contract.Converter)
-                || Serializer.Converters.Any(converter => converter.CanConvert(type)))
-                return Opaque;
-            return contract switch
+            var models = Models;
+            return (models.ConversionOf(type) == Conversion.None ? models.Of(type) : null) switch
             {
-                JsonObjectContract members => new() { Class = Describe(members), IsFinal = type.IsSealed },
-                JsonContainerContract container when IsForeign(container.ItemConverter) => Opaque,
-                JsonArrayContract list => new() { Item = list.CollectionItemType ?? typeof(object), IsFinal = !type.IsAbstract },
-                JsonDictionaryContract entries => new() { Item = entries.DictionaryValueType ?? typeof(object), HasKeys = true },
+                ClassModel { Members: not null } members => new() { Class = members, IsFinal = type.IsSealed },
+                CollectionModel { InnerConversion: Conversion.None } items =>
+                    new() { Item = items.Item ?? typeof(object), HasKeys = items.HasTextKeys, IsFinal = !items.HasTextKeys && !type.IsAbstract },
                 _ => Opaque,
             };
         }
@@ -147,7 +101,8 @@ internal sealed class JsonRecords(JsonSerializerSettings settings) : RecordForma
         try
         {
             var parsed = TypeName.Parse(Encoding.UTF8.GetString(name), new() { MaxNodes = int.MaxValue });
-            layout = Serializer.SerializationBinder.BindToType(parsed.AssemblyName?.FullName, parsed.FullName) is { } type ? LayoutOf(type) : null;
+            var type = Models.Serializer.SerializationBinder.BindToType(parsed.AssemblyName?.FullName, parsed.FullName);
+            layout = type is null ? null : LayoutOf(type);
         }
         catch (Exception error) when (error is not OutOfMemoryException)
         {
@@ -208,7 +163,7 @@ internal sealed class JsonRecords(JsonSerializerSettings settings) : RecordForma
         /// <summary>The type of each member that a record has had, by the bytes of its name.</summary>
         private readonly ConcurrentDictionary<byte[], Type?> _members = new(concurrencyLevel: 1, capacity: 8, ByteKeyComparer.Instance);
 
-        public StoredClass? Class { get; init; }
+        public ClassModel? Class { get; init; }
 
         public Type? Item { get; init; }
 
@@ -219,7 +174,7 @@ internal sealed class JsonRecords(JsonSerializerSettings settings) : RecordForma
 
         /// <param name="type">Null if the member cannot be looked into.</param>
         /// <returns>False if the name at which the reader stands is one to keep.</returns>
-        public bool TryFind(ref Utf8JsonReader reader, StoredClass owner, out Type? type)
+        public bool TryFind(ref Utf8JsonReader reader, ClassModel owner, out Type? type)
         {
             if (_members.GetAlternateLookup<ReadOnlySpan<byte>>().TryGetValue(reader.ValueSpan, out type))
                 return true;

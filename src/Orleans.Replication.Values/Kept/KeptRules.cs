@@ -1,4 +1,5 @@
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Serialization.Classes;
 using Orleans.Replication.Serialization.Records;
 using Orleans.Runtime;
 

@@ -1,12 +1,13 @@
 using System.IO.Hashing;
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
+using Orleans.Replication.Serialization.Classes;
 using Orleans.Replication.Serialization.Kept;
 
 namespace Orleans.Replication.Serialization.Records;
 
 /// <summary>A stored member that the class has.</summary>
-internal sealed record BoundMember(ClassMember Declared, MemberKey Key, RecordNode Node);
+internal sealed record BoundMember(MemberModel Declared, MemberKey Key, RecordNode Node);
 
 /// <summary>A stored member that the class lacks.</summary>
 /// <param name="Name">Its name in the contracts of the cluster; null if they do not have the member.</param>
@@ -35,7 +36,7 @@ internal partial class RecordNode
     public bool IsObject => Fields is not null && Type is not null;
 
     /// <summary>Null unless the value is an object with members.</summary>
-    public StoredClass? Class { get; set; }
+    public ClassModel? Class { get; set; }
 
     /// <summary>The fields that the class stores, by the names of their members.</summary>
     public Dictionary<string, BoundMember>? Members { get; set; }

@@ -1,3 +1,4 @@
+using Orleans.Replication.Serialization.Classes;
 using Orleans.Replication.Serialization.Records;
 
 namespace Orleans.Replication.Serialization.Kept;
@@ -13,9 +14,9 @@ internal sealed class RemovedObjects
 
     private readonly ObjectMatcher _matcher;
     private readonly HashSet<(object Place, MemberValue Value)> _newValues = [];
-    private readonly HashSet<(object Place, StoredClass Class)> _newPlaces = [];
-    private readonly HashSet<(StoredClass Class, ulong Digest)> _newContents = [];
-    private readonly HashSet<StoredClass> _newWithoutId = [];
+    private readonly HashSet<(object Place, ClassModel Class)> _newPlaces = [];
+    private readonly HashSet<(ClassModel Class, ulong Digest)> _newContents = [];
+    private readonly HashSet<ClassModel> _newWithoutId = [];
     private readonly HashSet<RecordNode> _sourcesOfNew = [];
 
     /// <summary>The set values of the former objects that have stayed. A new object may have these from them.</summary>

@@ -1,9 +1,10 @@
+using Orleans.Replication.Serialization.Classes;
 using Orleans.Replication.Serialization.Records;
 
 namespace Orleans.Replication.Serialization.Kept;
 
 /// <summary>The value of a member in an object of a class.</summary>
-internal readonly record struct MemberValue(StoredClass Class, string Member, ulong Digest);
+internal readonly record struct MemberValue(ClassModel Class, string Member, ulong Digest);
 
 /// <summary>Compares a new object with a former one of its class. A member is <em>set</em> unless it is blank or has its initial value.</summary>
 internal static class Resemblance

@@ -4,6 +4,7 @@ using System.Numerics;
 using System.Runtime.CompilerServices;
 using System.Text;
 using Orleans.Replication.Serialization.Binary;
+using Orleans.Replication.Serialization.Classes;
 using Orleans.Serialization.Buffers;
 using Orleans.Serialization.Session;
 using Orleans.Serialization.WireProtocol;
@@ -104,7 +105,7 @@ internal static class BinaryNodes
             var number = reader.ReadVarUInt32();
             if (number == 0)
                 return new(key, CreateNull(), header);
-            var target = (number < _fields.Count ? _fields[(int)number] : null) ?? CreateNull();
+            var target = _fields.ElementAtOrDefault((int)number) ?? CreateNull();
             IsIrregular |= (WireType)target.Form is not (WireType.TagDelimited or WireType.LengthPrefixed);
             target.Uses++;
             return new(key, target, header) { IsReference = true };

@@ -1,7 +1,6 @@
-namespace Orleans.Replication.Serialization.Records;
+using Orleans.Replication.Serialization.Classes;
 
-/// <summary>How a record names a member: JSON by its name, and the binary format by its place.</summary>
-internal readonly record struct MemberKey(string? Name, int Section = 0, uint Id = 0);
+namespace Orleans.Replication.Serialization.Records;
 
 /// <summary>A member of an object, or an item of a list.</summary>
 /// <param name="Header">What the format needs to write the field again.</param>

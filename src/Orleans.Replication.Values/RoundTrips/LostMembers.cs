@@ -17,8 +17,7 @@ internal sealed partial class LostMembers(TimeProvider time, ILogger logger)
     private const int MaxSampleBytes = 64 << 10;
 
     /// <summary>The size of a value does not limit the work, because a field that is not stored can hold any amount of data.</summary>
-    private const int MaxParts = 20_000;
-    private const int MaxItems = 1000;
+    private static readonly WorkLimit Limit = new(MaxParts: 20_000, MaxItems: 1000);
 
     /// <summary>It grows only with the members of the program.</summary>
     private readonly ConcurrentDictionary<(Module Module, int Token), bool> _logged = [];
@@ -48,10 +47,10 @@ internal sealed partial class LostMembers(TimeProvider time, ILogger logger)
     {
         try
         {
-            if (value is null || !OmittedFields.AreIn(value, Nesting.Measure(bytes).NamesTypes, new(MaxParts, MaxItems))
+            if (value is null || !OmittedFields.AreIn(value, Nesting.Measure(bytes).NamesTypes, Limit)
                 || decode() is not { } copy)
                 return;
-            foreach (var field in OmittedFields.FindAllLost(value, copy, new(MaxParts, MaxItems)))
+            foreach (var field in OmittedFields.FindAllLost(value, copy, Limit))
                 Warn(field);
         }
         catch (Exception error) when (error is not OutOfMemoryException)
@@ -64,10 +63,10 @@ internal sealed partial class LostMembers(TimeProvider time, ILogger logger)
     private void CompareWithCopy<T>(T value, ReadOnlyMemory<byte> bytes, SerializerSessionPool sessions) =>
         Compare(value, bytes.Span, () => BinaryDecoder.Decode<T>(sessions, bytes));
 
-    private void Warn(FieldInfo field)
+    private void Warn(MemberInfo field)
     {
         // All types that are made from one generic class share the token of its field.
-        if (StoredMembers.IsOfApplication(field.DeclaringType!) && _logged.TryAdd((field.Module, field.MetadataToken), true))
+        if (field.DeclaringType!.IsOfApplication && _logged.TryAdd((field.Module, field.MetadataToken), true))
             LogLost(OmittedFields.NameOf(field));
     }
 

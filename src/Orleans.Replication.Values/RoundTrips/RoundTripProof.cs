@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Linq.Expressions;
+using Orleans.Replication.Serialization.Classes;
 using static System.Linq.Expressions.Expression;
 
 namespace Orleans.Replication.Serialization.RoundTrips;
@@ -27,13 +28,6 @@ internal sealed class RoundTripProof(StoredFormat format)
     public bool Holds<T>(T value, int bytes) => value is not null && Visit(value, typeof(T), new() { Steps = bytes });
 
     private static Expression Both(Expression one, Expression other) => one == True ? other : other == True ? one : AndAlso(one, other);
-
-    private static Type[] ArgumentsOf(Type type, Type definition) =>
-        type.IsGenericType && type.GetGenericTypeDefinition() == definition ? type.GenericTypeArguments : [];
-
-    /// <summary>Other keys may lose their equality, or have no text.</summary>
-    private static bool IsKey(Type type) =>
-        type == typeof(string) || type == typeof(Guid) || Type.GetTypeCode(type) is >= TypeCode.SByte and <= TypeCode.UInt64;
 
     private static bool All<TItem>(IEnumerable<TItem> items, Func<TItem, Walk, bool> check, Walk walk)
     {
@@ -68,7 +62,7 @@ internal sealed class RoundTripProof(StoredFormat format)
         var boxed = Parameter(typeof(object));
         var walk = Parameter(typeof(Walk));
         var value = Convert(boxed, type);
-        var body = Scalars.IsScalar(type) ? Check(value, walk) : CheckCollection(value, walk) ?? CheckClass(value, walk);
+        var body = type.Is(TypeTraits.BuiltIn) ? Check(value, walk) : CheckCollection(value, walk) ?? CheckClass(value, walk);
         return body is null ? Unproven : Lambda<Func<object, Walk, bool>>(body, boxed, walk).Compile();
     }
 
@@ -82,7 +76,7 @@ internal sealed class RoundTripProof(StoredFormat format)
             return Condition(Property(value, nameof(Nullable<>.HasValue)), inner, isKept);
         }
 
-        if (!Scalars.IsScalar(value.Type))
+        if (!value.Type.Is(TypeTraits.BuiltIn))
         {
             Func<object, Type, Walk, bool> visit = Visit;
             var holds = Call(Constant(this), visit.Method, Convert(value, typeof(object)), Constant(value.Type, typeof(Type)), walk);
@@ -116,13 +110,14 @@ internal sealed class RoundTripProof(StoredFormat format)
     private Expression? CheckCollection(Expression collection, Expression walk)
     {
         var type = collection.Type;
-        var items = type.IsSZArray ? [type.GetElementType()!] : ArgumentsOf(type, typeof(List<>));
-        if (items is [var item])
-            return CheckItems(collection, item, walk, Check);
-        if (ArgumentsOf(type, typeof(HashSet<>)) is [var element] && IsKey(element))
-            return CheckItems(collection, element, walk, Check);
-        if (ArgumentsOf(type, typeof(Dictionary<,>)) is [var key, _] entry && IsKey(key))
-            return CheckItems(collection, typeof(KeyValuePair<,>).MakeGenericType(entry), walk, CheckEntry);
+        if (type.IsSZArray || type.Definition == typeof(List<>))
+            return CheckItems(collection, type.Parts[0], walk, Check);
+
+        // Other keys may lose their equality, or have no text.
+        if (type.Definition == typeof(HashSet<>) && type.Parts[0].Is(TypeTraits.Key))
+            return CheckItems(collection, type.Parts[0], walk, Check);
+        if (type.Definition == typeof(Dictionary<,>) && type.Parts[0].Is(TypeTraits.Key))
+            return CheckItems(collection, typeof(KeyValuePair<,>).MakeGenericType(type.Parts), walk, CheckEntry);
         return null;
     }
 

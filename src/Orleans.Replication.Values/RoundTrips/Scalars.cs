@@ -8,11 +8,6 @@ namespace Orleans.Replication.Serialization.RoundTrips;
 /// <summary>Numbers, flags, texts, times and ids: when two are equal, and which of them each serializer keeps.</summary>
 internal static class Scalars
 {
-    private static readonly Type[] Others =
-        [typeof(Guid), typeof(DateTimeOffset), typeof(TimeSpan), typeof(DateOnly), typeof(TimeOnly), typeof(byte[])];
-
-    public static bool IsScalar(Type type) => Type.GetTypeCode(type) > TypeCode.DBNull || Others.Contains(type);
-
     public static bool IsNumber(object value) =>
         value is BigInteger || (value is not Enum && Convert.GetTypeCode(value) is >= TypeCode.SByte and <= TypeCode.Decimal);
 

@@ -1,4 +1,4 @@
-using Orleans.Serialization.Codecs;
+using Orleans.Replication.Serialization.Classes;
 
 namespace Orleans.Replication.Serialization.Shapes;
 
@@ -34,11 +34,9 @@ internal static class ChangedCollections
         shape.Sections == 1 && shape.Members.ContainsKey((0, WireShape.PairId))
         && shape.Members.Count == (shape.Members.ContainsKey((0, WireShape.PairId + 1)) ? 2 : 1);
 
-    private static bool IsWrapper(WireShape shape) =>
-        shape is { Kind: WireKind.Object, Type.IsGenericType: true } && shape.Type.Assembly == typeof(IFieldCodec).Assembly;
+    private static bool IsWrapper(WireShape shape) => shape is { Kind: WireKind.Object, Type: { IsGenericType: true, IsOfSerializer: true } };
 
-    private static bool Is(WireShape shape, Type open) =>
-        shape.Type is { IsGenericType: true } type && type.GetGenericTypeDefinition() == open;
+    private static bool Is(WireShape shape, Type open) => shape.Type?.Definition == open;
 
     private static WireShape? ItemOf(WireShape wrapper) =>
         wrapper.Members.GetValueOrDefault((0, 0u)).Shape?.Members.GetValueOrDefault((0, 1u)).Shape;

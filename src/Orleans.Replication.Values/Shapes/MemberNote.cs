@@ -48,7 +48,7 @@ internal sealed class MemberNote(string shape, string names, string className)
     };
 
     /// <summary>
-    /// Parses the one shape of some notes. Each of its objects gets their <see cref="WireShape.NotedNames"/>.
+    /// Parses the one shape of some notes. Each of its objects gets their names in <see cref="WireShape.Named"/>.
     /// </summary>
     public static WireShape Combine(List<MemberNote> notes)
     {
@@ -59,10 +59,15 @@ internal sealed class MemberNote(string shape, string names, string className)
 
     private void AddTo(WireShape parsed)
     {
-        var (objects, all, next) = (parsed.Objects(), names.Split(','), 0);
-        if (all.Length != objects.Sum(one => one.Members.Count))
+        var objects = WireShape.Parse(shape).Objects();
+        var all = new Queue<string>(names.Split(','));
+        if (all.Count != objects.Sum(one => one.Members.Count))
             return;
-        foreach (var one in objects)
-            one.NotedNames.Add(one.Members.Keys.Order().ToDictionary(place => place, _ => all[next++]));
+        foreach (var (one, named) in parsed.Objects().Zip(objects))
+        {
+            foreach (var place in named.Members.Keys.Order())
+                named.Members[place] = named.Members[place] with { Name = all.Dequeue() };
+            one.Named.Add(named);
+        }
     }
 }

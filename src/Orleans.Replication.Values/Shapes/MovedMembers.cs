@@ -1,5 +1,5 @@
+using Orleans.Replication.Serialization.Classes;
 using static Orleans.Replication.Serialization.Classes.MemberNames;
-using Names = System.Collections.Generic.Dictionary<(int Section, uint Id), string>;
 using Place = (int Section, uint Id);
 
 namespace Orleans.Replication.Serialization.Shapes;
@@ -41,7 +41,7 @@ internal sealed record Misreading(string? Path, string Problem, Certainty Certai
 }
 
 /// <summary>
-/// Finds the members of one object that have another place than they were stored in. Orleans reads by place, so after
+/// Judges the moves that a <see cref="ClassComparison"/> finds, for a read and for the start. Orleans reads by place, so after
 /// <c>(Available, Sold)</c> has become <c>(Available, Reserved, Sold)</c>, it would give the value of Sold to Reserved.
 /// </summary>
 internal static class MovedMembers
@@ -50,59 +50,42 @@ internal static class MovedMembers
         "Give it its former position, [Id] and class again. Add a new parameter at the end, and a "
         + "new property with a new [Id].";
 
-    /// <param name="written">The stored object, with its <see cref="WireShape.NotedNames"/>.</param>
+    /// <param name="written">The stored object, with its <see cref="WireShape.Named"/>.</param>
     /// <param name="read">The class that reads it.</param>
     public static Misreading? Find(WireShape written, WireShape read)
     {
         if (!read.HasNames || written.Members.Count == 0)
             return null;
-        if (written.NotedNames.Count == 0)
+        if (written.Named.Count == 0)
             return FindOtherSection(written, read);
 
         // Several builds can have one shape. Those with the most names in common are the likely ancestors, and one that
         // fits is enough.
-        var shared = written.NotedNames.ConvertAll(names => names.Values.Count(name => Has(read, name)));
-        var most = shared.Max();
-        return Enumerable.Range(0, shared.Count).Where(note => shared[note] == most)
-            .Select(note => Find(written, note, read))
-            .OrderBy(one => one?.Certainty).FirstOrDefault();
+        var shared = written.Named.ToLookup(named => named.Members.Values.Count(member => Has(read, member.Name)));
+        return shared.MaxBy(same => same.Key)!.Select(named => Judge(new(named, read))).OrderBy(one => one?.Certainty).First();
     }
 
-    private static bool Has(WireShape read, string? name) => read.Members.Values.Any(member => AreSame(name, member.Name));
-
-    private static Misreading? Find(WireShape written, int note, WireShape read)
+    /// <returns>The gravest move; null if there is none.</returns>
+    public static Misreading? Judge(ClassComparison classes)
     {
-        var names = written.NotedNames[note];
-        Misreading? found = null;
-        foreach (var (place, name) in names.Where(
-            stored => !AreSame(stored.Value, read.Members.GetValueOrDefault(stored.Key).Name)))
-        {
-            foreach (var (now, member) in read.Members)
-            {
-                if (AreSame(name, member.Name) && member.Shape.Kind == written.Members[place].Shape.Kind
-                    && !AreSame(name, names.GetValueOrDefault(now)))
-                {
-                    found = Misreading.Graver(found, Judge(names, read, place, now)?.In(member.Name));
-                }
-            }
-        }
-
-        return found is { Certainty: > Certainty.Hint } ? found : Misreading.Graver(found, FindOtherObject(written, note, read));
+        var found = classes.Fates().OfType<MovedMember>().Select(move => Judge(move, classes.Read)?.In(move.NewName))
+            .Aggregate(default(Misreading), Misreading.Graver);
+        return found is { Certainty: > Certainty.Hint } ? found : Misreading.Graver(found, FindOtherObject(classes.Stored, classes.Read));
     }
+
+    private static bool Has(WireShape shape, string? name) => shape.Members.Values.Any(member => AreSame(name, member.Name));
 
     /// <summary>Decides whether the member in a new place is the stored one, or a new one with its name.</summary>
-    private static Misreading? Judge(Names names, WireShape read, Place before, Place now)
+    private static Misreading? Judge(MovedMember move, WireShape read)
     {
-        var (name, successor) = (names[before], Plain(read.Members.GetValueOrDefault(before).Name));
-        var taken = names.GetValueOrDefault(now);
-        var keepsIds = now.Section == before.Section && read.ExplicitIds.Contains(now);
-        if (IsFormerName(taken ?? successor, name, keepsIds))
-            return null;
+        var name = move.Name;
+        var successor = Plain(move.Successor);
+        var taken = move.Predecessor;
         var renamed = $"was stored in the place of '{successor}', which reads its value. If that is "
             + $"meant, name the latter 'Old{name}'. If not: {Remedy}";
-        if (!keepsIds)
+        if (!move.KeepsIds)
         {
-            var remedy = now.Section > before.Section ? $"{Remedy} {Misreading.RecordRemedy}" : Remedy;
+            var remedy = move.NewPlace.Section > move.Place.Section ? $"{Remedy} {Misreading.RecordRemedy}" : Remedy;
             return taken is null && IsAkin(successor)
                 ? Doubt(renamed)
                 : new(null, $"was stored in another place, so Orleans would read another value. {remedy}");
@@ -116,7 +99,7 @@ internal static class MovedMembers
             return Doubt(renamed);
 
         // A longer name may be the former member, as "NetPrice" beside a new "Price". Or it is a new one, as "MaxHealth".
-        if (successor.Length > 0 && !IsFormerName(successor, name, keepsIds))
+        if (successor.Length > 0 && !IsFormerName(successor, name, keepsIds: true))
             return new(null, renamed, Certainty.Hint);
         return taken is not null ? new(null, inherited, Certainty.Hint) : null;
 
@@ -142,17 +125,16 @@ internal static class MovedMembers
     }
 
     /// <summary>Finds a member that has moved into an object inside this one, or out of it. It may also be a new one.</summary>
-    private static Misreading? FindOtherObject(WireShape written, int note, WireShape read)
+    private static Misreading? FindOtherObject(WireShape written, WireShape read)
     {
-        var before = Flatten(written, (one, place) => one.NotedNames[note][place]);
-        var now = Flatten(read, (one, place) => one.Members[place].Name);
+        var before = Flatten(written);
+        var now = Flatten(read);
         var lost = before.ExceptBy(now.Select(one => one.Path), one => one.Path);
         var added = now.ExceptBy(before.Select(one => one.Path), one => one.Path).ToList();
         return (from stored in lost
                 from member in added
                 where AreSame(stored.Name, member.Name) && stored.Kind == member.Kind && stored.IsInner != member.IsInner
-                where stored.IsInner
-                    ? !written.NotedNames[note].Values.Any(name => AreSame(name, stored.Name)) : !Has(read, stored.Name)
+                where !Has(stored.IsInner ? written : read, stored.Name)
                 select new Misreading(member.Name,
                     "was stored in another object, and does not get that value. Keep the former "
                     + "member, and fill the new one from it.",
@@ -160,12 +142,12 @@ internal static class MovedMembers
     }
 
     /// <summary>Returns the members of an object, and their members.</summary>
-    private static List<Nested> Flatten(WireShape outer, Func<WireShape, Place, string?> nameOf) =>
+    private static List<Nested> Flatten(WireShape outer) =>
     [
-        .. outer.Members.Select(member => new Nested((member.Key, null), nameOf(outer, member.Key), member.Value.Shape.Kind)),
+        .. outer.Members.Select(member => new Nested((member.Key, null), member.Value.Name, member.Value.Shape.Kind)),
         .. from member in outer.Members
            from inner in member.Value.Shape.Members
-           select new Nested((member.Key, inner.Key), nameOf(member.Value.Shape, inner.Key), inner.Value.Shape.Kind),
+           select new Nested((member.Key, inner.Key), inner.Value.Name, inner.Value.Shape.Kind),
     ];
 
     private sealed record Nested((Place Outer, Place? Inner) Path, string? Name, WireKind Kind)

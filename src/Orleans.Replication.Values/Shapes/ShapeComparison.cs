@@ -1,5 +1,6 @@
 using System.Runtime.CompilerServices;
 using Orleans.Replication.Serialization.Binary;
+using Orleans.Replication.Serialization.Classes;
 using Orleans.Serialization.Buffers;
 using Orleans.Serialization.Session;
 using Orleans.Serialization.WireProtocol;

@@ -1,30 +1,18 @@
 using System.Collections.Concurrent;
-using System.Collections.ObjectModel;
 using System.Globalization;
-using System.Runtime.CompilerServices;
 using System.Text;
+using Orleans.Replication.Serialization.Binary;
 using Orleans.Replication.Serialization.Classes;
 using Orleans.Serialization.Codecs;
 using Orleans.Serialization.Serializers;
 
 namespace Orleans.Replication.Serialization.Shapes;
 
-/// <summary>How the bits of a field are meant. The letters are stored: do not change them.</summary>
-internal enum WireKind
-{
-    /// <summary>An abstract type, or one with a serializer of its own.</summary>
-    Unknown = '?',
-    Object = '{',
-    Signed = 'i',
-    Unsigned = 'u',
-    Fraction = 'f',
-    Half = 'h',
-    Text = 's',
-    Guid = 'g',
-    DateTime = 't',
-    TimeSpan = 'p',
-    DateOnly = 'd',
-}
+/// <summary>A member of a <see cref="WireShape"/>.</summary>
+/// <param name="Name">Null for the items of a collection or a tuple, and in a shape that was parsed.</param>
+/// <param name="HasId">False for a member that is numbered by its position.</param>
+/// <param name="IsObsolete">True if its value may be lost.</param>
+internal readonly record struct ShapeMember(WireShape Shape, string? Name = null, bool HasId = false, bool IsObsolete = false);
 
 /// <summary>
 /// The fields that Orleans' binary serializer writes for a type, each with its kind. docs/reference/formats.md defines the text.
@@ -38,9 +26,6 @@ internal sealed class WireShape(WireKind kind)
     private const int MaxDepth = 32;
 
     private const int MaxObjects = 1024;
-
-    private static readonly Type[] Lists =
-        [typeof(List<>), typeof(Queue<>), typeof(Stack<>), typeof(Collection<>), typeof(Memory<>), typeof(ReadOnlyMemory<>)];
 
     private static readonly Type[] SurrogateCodecs =
     [
@@ -57,26 +42,17 @@ internal sealed class WireShape(WireKind kind)
     /// <summary>Null for a scalar, for an abstract type, and for a shape that was parsed.</summary>
     public Type? Type { get; private init; }
 
-    public bool HasPairs { get; private set; }
+    public bool HasPairs { get; private init; }
 
     public int Sections { get; private set; } = 1;
 
-    /// <summary>Items of collections, and shapes that were parsed, have no names.</summary>
-    public Dictionary<(int Section, uint Id), (WireShape Shape, string? Name)> Members { get; } = [];
+    public Dictionary<(int Section, uint Id), ShapeMember> Members { get; } = [];
 
     /// <summary>True for a class with members, unless it is the form in which Orleans writes a collection.</summary>
-    public bool HasNames { get; private set; }
+    public bool HasNames { get; private init; }
 
-    /// <summary>The members with an <see cref="IdAttribute"/>. The others are numbered by their position.</summary>
-    public HashSet<(int Section, uint Id)> ExplicitIds => field ??= [];
-
-    /// <summary>The members with an <see cref="ObsoleteAttribute"/>. Their values may be lost.</summary>
-    public HashSet<(int Section, uint Id)> ObsoletePlaces => field ??= [];
-
-    /// <summary>
-    /// For an object that was parsed: the names of its members, from each <see cref="MemberNote"/> of its shape.
-    /// </summary>
-    public List<Dictionary<(int Section, uint Id), string>> NotedNames => field ??= [];
+    /// <summary>For an object that was parsed: the same object with the names from each <see cref="MemberNote"/> of its shape.</summary>
+    public List<WireShape> Named => field ??= [];
 
     public static WireShape Of(Type type, IFieldCodecProvider codecs) => Create(type, codecs, [], depth: 0);
 
@@ -98,9 +74,9 @@ internal sealed class WireShape(WireKind kind)
     /// For a collection without a serializer, such as a collection expression, Orleans names the codec of the declared
     /// interface. It writes the items like those of the class that this method returns. Other types are returned as they are.
     /// </summary>
-    public static Type WrittenAs(Type named) => named.Assembly != typeof(IFieldCodec).Assembly ? named : (
+    public static Type WrittenAs(Type named) => !named.IsOfSerializer ? named : (
         from contract in named.GetInterfaces()
-        where contract.IsGenericType && contract.GetGenericTypeDefinition() == typeof(IFieldCodec<>)
+        where contract.Definition == typeof(IFieldCodec<>)
         let declared = contract.GenericTypeArguments[0]
         from open in (Type[])[typeof(List<>), typeof(HashSet<>), typeof(Dictionary<,>)]
         where declared.IsInterface && open.GetGenericArguments().Length == declared.GenericTypeArguments.Length
@@ -125,67 +101,45 @@ internal sealed class WireShape(WireKind kind)
 
     public override string ToString() => Write(new(), []).ToString();
 
-    public static WireKind KindOf(Type type) => Type.GetTypeCode(type) switch
-    {
-        TypeCode.SByte or TypeCode.Int16 or TypeCode.Int32 or TypeCode.Int64 => WireKind.Signed,
-        >= TypeCode.Boolean and <= TypeCode.UInt64 => WireKind.Unsigned,
-        TypeCode.Single or TypeCode.Double or TypeCode.Decimal => WireKind.Fraction,
-        TypeCode.DateTime => WireKind.DateTime,
-        TypeCode.String => WireKind.Text,
-        _ when type == typeof(byte[]) || type == typeof(Memory<byte>) || type == typeof(ReadOnlyMemory<byte>) => WireKind.Text,
-        _ when type == typeof(Int128) => WireKind.Signed,
-        _ when type == typeof(UInt128) => WireKind.Unsigned,
-        _ when type == typeof(Half) => WireKind.Half,
-        _ when type == typeof(Guid) => WireKind.Guid,
-        _ when type == typeof(TimeSpan) || type == typeof(TimeOnly) => WireKind.TimeSpan,
-        _ when type == typeof(DateOnly) => WireKind.DateOnly,
-        _ => WireKind.Unknown,
-    };
+    public static WireKind KindOf(Type type) => type.AsScalar?.Wire ?? WireKind.Unknown;
 
-    private static WireShape Create(Type type, IFieldCodecProvider codecs, Dictionary<Type, WireShape> known, int depth)
+    private static WireShape Create(Type declared, IFieldCodecProvider codecs, Dictionary<Type, WireShape> known, int depth)
     {
-        type = Nullable.GetUnderlyingType(type) ?? type;
+        var model = BinaryModels.Declared.Of(declared);
+        var type = model.Type;
         if (known.TryGetValue(type, out var shape))
             return shape;
-        if (KindOf(type) != WireKind.Unknown || type.IsAbstract || depth >= MaxDepth || known.Count >= MaxObjects)
+        if (type.IsAbstract || depth >= MaxDepth || known.Count >= MaxObjects)
             return new(KindOf(type));
-        var (members, firstItem) = (StoredMembers.Of(type), FirstItemOf(type));
-        if (members is null && firstItem is null)
+        return model switch
         {
-            return SurrogateOf(type, codecs) is { } other
-                ? Create(other, codecs, known, depth + 1)
-                : new(WireKind.Unknown) { Type = type };
+            ScalarModel scalar => new(scalar.Scalar.Wire),
+            ClassModel members => WithMembers(members),
+            CollectionModel items => WithItems(items),
+            OpaqueModel or AbstractModel => SurrogateOf(type, codecs) is { } other ? Inner(other) : new(WireKind.Unknown) { Type = type },
+        };
+
+        WireShape Inner(Type inner) => Create(inner, codecs, known, depth + 1);
+
+        WireShape WithMembers(ClassModel owner)
+        {
+            var isTuple = type.IsTuple;
+            var hasNames = owner.Members.Length > 0 && !isTuple && !type.IsOfSerializer;
+            var result = known[type] = new(WireKind.Object) { Type = type, Sections = owner.Sections, HasNames = hasNames };
+            foreach (var member in owner.Members.OrderBy(member => member.Place))
+                result.Members[member.Place] = new(Inner(member.Type), isTuple ? null : member.Declared!.Name, member.HasId, member.IsObsolete);
+            return result;
         }
 
-        shape = known[type] = new(WireKind.Object) { Type = type, Sections = members?.Sections ?? 1 };
-        foreach (var member in members?.All.OrderBy(member => (member.Section, member.Id)).ToList() ?? [])
-            shape.Members[(member.Section, member.Id)] = (Create(member.Type, codecs, known, depth + 1), member.Member.Name);
-        shape.HasNames = shape.Members.Count > 0 && type.Assembly != typeof(IFieldCodec).Assembly;
-        shape.ExplicitIds.UnionWith(
-            members?.All.Where(member => member.HasId).Select(member => (member.Section, member.Id)) ?? []);
-        shape.ObsoletePlaces.UnionWith(
-            from member in members?.All ?? []
-            where MemberNames.IsObsolete(member.Member)
-            select (member.Section, member.Id));
-        if (firstItem is { } id)
+        WireShape WithItems(CollectionModel items)
         {
-            shape.HasPairs = id == PairId && type.GenericTypeArguments.Length == 2;
-            foreach (var item in type.IsArray ? [type.GetElementType()!] : type.GenericTypeArguments)
-                shape.Members[(0, id++)] = (Create(item, codecs, known, depth + 1), null);
+            var id = type.AsCollection!.FirstId!.Value;
+            var result = known[type] = new(WireKind.Object) { Type = type, HasPairs = items.Key is not null };
+            foreach (var part in type.Parts)
+                result.Members[(0, id++)] = new(Inner(part));
+            return result;
         }
-
-        return shape;
     }
-
-    /// <summary>Returns the id with which Orleans writes the first type argument of a collection or a tuple.</summary>
-    private static uint? FirstItemOf(Type type) => (type.IsGenericType ? type.GetGenericTypeDefinition() : type) switch
-    {
-        var open when open.IsSZArray || Lists.Contains(open) => 1,
-        var open when open.Namespace == nameof(System) && open.IsAssignableTo(typeof(ITuple)) => 1,
-        var open when open == typeof(HashSet<>) || open == typeof(Dictionary<,>) => PairId,
-        var open when open == typeof(KeyValuePair<,>) => 0,
-        _ => null,
-    };
 
     /// <summary>Orleans writes its other collections, and types with a converter, as a struct with ids.</summary>
     private static Type? SurrogateOf(Type type, IFieldCodecProvider codecs)
@@ -220,7 +174,7 @@ internal sealed class WireShape(WireKind kind)
             else if (TakeNumber(ref text, ':') is { } next)
                 id = next;
             else
-                shape.Members[(shape.Sections - 1, id++)] = (Parse(ref text, objects, depth + 1), null);
+                shape.Members[(shape.Sections - 1, id++)] = new(Parse(ref text, objects, depth + 1));
         }
 
         return shape;
@@ -253,12 +207,12 @@ internal sealed class WireShape(WireKind kind)
         objects.Add(this);
         text.Append('{');
         var next = (Section: 0, Id: 0u);
-        foreach (var ((section, id), (shape, _)) in Members.OrderBy(member => member.Key))
+        foreach (var ((section, id), member) in Members.OrderBy(one => one.Key))
         {
             text.Append('|', section - next.Section);
             if (id != (section == next.Section ? next.Id : 0))
                 text.Append(id).Append(':');
-            shape.Write(text, objects);
+            member.Shape.Write(text, objects);
             next = (section, id + 1);
         }
 

@@ -1,39 +1,16 @@
 using System.Collections;
-using System.Collections.Frozen;
-using System.Collections.Immutable;
-using System.Collections.ObjectModel;
 using System.Reflection;
 using System.Runtime.CompilerServices;
+using Orleans.Replication.Serialization.Binary;
+using Orleans.Replication.Serialization.Classes;
 
-namespace Orleans.Replication.Serialization.Classes;
+namespace Orleans.Replication.Serialization.States;
 
 /// <summary>Decides whether several callers may get the same object of a type.</summary>
 internal static class Immutability
 {
     /// <summary>A generic class can have a member of its own kind with ever longer type arguments.</summary>
     private const int MaxTypes = 1_000;
-
-    private static readonly HashSet<Type> Values =
-    [
-        typeof(string), typeof(decimal), typeof(Guid), typeof(DateTime), typeof(DateTimeOffset), typeof(TimeSpan),
-        typeof(DateOnly), typeof(TimeOnly),
-    ];
-
-    private static readonly HashSet<Type> Containers =
-    [
-        typeof(Nullable<>), typeof(ImmutableArray<>), typeof(ImmutableList<>), typeof(ImmutableHashSet<>),
-        typeof(ImmutableSortedSet<>), typeof(ImmutableDictionary<,>), typeof(ImmutableSortedDictionary<,>),
-    ];
-
-    /// <summary>Collections without a way to change them, other than a cast.</summary>
-    private static readonly HashSet<Type> ReadOnlyCollections =
-    [
-        .. Containers, typeof(ImmutableQueue<>), typeof(ImmutableStack<>), typeof(FrozenSet<>), typeof(FrozenDictionary<,>),
-        typeof(IImmutableList<>), typeof(IImmutableSet<>), typeof(IImmutableDictionary<,>), typeof(IImmutableQueue<>),
-        typeof(IImmutableStack<>), typeof(IEnumerable<>), typeof(IReadOnlyCollection<>), typeof(IReadOnlyList<>),
-        typeof(IReadOnlySet<>), typeof(IReadOnlyDictionary<,>), typeof(ReadOnlyCollection<>), typeof(ReadOnlyDictionary<,>),
-        typeof(ReadOnlySet<>),
-    ];
 
     /// <summary>True if the type claims to be immutable, and no stored member contradicts that.</summary>
     public static bool Of(Type type) => IsClaimed(type) && FindMutable(type, []) is null;
@@ -46,57 +23,46 @@ internal static class Immutability
     /// speak for its arguments, so they must be immutable too.
     /// </summary>
     private static bool IsClaimed(Type type) => type.IsGenericType
-        ? (IsMarked(type) || Containers.Contains(type.GetGenericTypeDefinition())) && type.GenericTypeArguments.All(IsClaimed)
-        : IsMarked(type) || IsValue(type);
+        ? (IsMarked(type) || type.Is(TypeTraits.Shareable)) && type.GenericTypeArguments.All(IsClaimed)
+        : IsMarked(type) || type.Is(TypeTraits.Value);
 
-    private static bool IsValue(Type type) => type.IsPrimitive || type.IsEnum || Values.Contains(type);
-
-    private static bool IsMarked(MemberInfo member) => member.IsDefined(typeof(ImmutableAttribute), inherit: false);
+    private static bool IsMarked(MemberInfo member) => member.Has<ImmutableAttribute>();
 
     /// <returns>
     /// A path such as ".Lines.Count"; empty if the type itself is a mutable collection; null if nothing can change.
     /// </returns>
     private static string? FindMutable(Type type, HashSet<Type> seen)
     {
-        if (IsValue(type) || seen.Count >= MaxTypes || !seen.Add(type))
+        if (type.Is(TypeTraits.Value) || seen.Count >= MaxTypes || !seen.Add(type))
             return null;
         if (IsMutableCollection(type) || (type.IsClass && IsMutableCollection(type.BaseType)))
             return string.Empty;
-        var paths = StoredMembers.Of(type)?.All.SelectMany(Reachable)
-            .Select(one => FindMutable(one.Member, one.Type, type, seen))
+        var paths = BinaryModels.ClassOf(type)?.Members.SelectMany(one => Reachable(one.Declared!)).Select(one => FindMutable(one, type, seen))
             ?? type.GenericTypeArguments.Select(argument => FindMutable(argument, seen));
         return paths.FirstOrDefault(path => path is not null);
     }
 
     /// <summary>Returns a stored member. For a private one, it returns all properties that could expose it.</summary>
-    private static IEnumerable<(MemberInfo Member, Type Type)> Reachable(StoredMember stored) =>
-        IsMarked(stored.Member)
-            || stored.Member is not (FieldInfo { IsPrivate: true } or PropertyInfo { GetMethod.IsPrivate: true })
-            ? [(stored.Member, stored.Type)]
-            : stored.Member.DeclaringType!.GetProperties(StoredMembers.Own)
-                .Where(property => property.GetMethod is { IsPrivate: false })
-                .Select(property => ((MemberInfo)property, property.PropertyType));
+    private static IEnumerable<MemberInfo> Reachable(MemberInfo stored) =>
+        IsMarked(stored) || stored is not (FieldInfo { IsPrivate: true } or PropertyInfo { GetMethod.IsPrivate: true })
+            ? [stored]
+            : stored.DeclaringType!.OwnMembers.Where(member => member is PropertyInfo { GetMethod.IsPrivate: false });
 
     /// <remarks>
     /// A caller changes only its own copy of a struct. With the attribute on a member, its author vouches for the
     /// content.
     /// </remarks>
-    private static string? FindMutable(MemberInfo member, Type type, Type owner, HashSet<Type> seen) =>
+    private static string? FindMutable(MemberInfo member, Type owner, HashSet<Type> seen) =>
         !owner.IsValueType && IsWritable(member) ? $".{member.Name}"
-        : !IsMarked(member) && FindMutable(type, seen) is { } path ? $".{member.Name}{path}"
+        : !IsMarked(member) && FindMutable(member.ValueType, seen) is { } path ? $".{member.Name}{path}"
         : null;
 
     private static bool IsWritable(MemberInfo member) => member is FieldInfo { IsPublic: true, IsInitOnly: false }
         || (member is PropertyInfo { SetMethod: { IsPublic: true } setter }
             && !setter.ReturnParameter.GetRequiredCustomModifiers().Any(modifier => modifier.Name == nameof(IsExternalInit)));
 
-    private static bool IsMutableCollection(Type? type) =>
-        (type is { IsGenericType: true } ? type.GetGenericTypeDefinition() : type) switch
-        {
-            null => false,
-            var kind when kind == typeof(Memory<>) || kind == typeof(Span<>) => true,
-            { IsArray: true } => true,
-            var kind => kind.IsAssignableTo(typeof(IEnumerable)) && !ReadOnlyCollections.Contains(kind)
-                && !kind.IsDefined(typeof(GenerateSerializerAttribute), inherit: false) && !IsMarked(kind),
-        };
+    private static bool IsMutableCollection(Type? type) => type is not null
+        && (type.IsArray || type.Definition == typeof(Memory<>) || type.Definition == typeof(Span<>)
+            || (type.IsAssignableTo(typeof(IEnumerable)) && !type.Is(TypeTraits.ReadOnly) && !type.Has<GenerateSerializerAttribute>()
+                && !IsMarked(type)));
 }

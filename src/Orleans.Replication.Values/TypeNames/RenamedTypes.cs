@@ -231,7 +231,7 @@ internal sealed partial class RenamedTypes(IServiceProvider services)
 
         Type? Collect(TypeName name)
         {
-            if (FindAnywhere(name) is { } type && StoredMembers.IsOfApplication(type))
+            if (FindAnywhere(name) is { } type && type.IsOfApplication)
                 unfit.Add(name.FullName);
             return null;
         }

@@ -57,7 +57,7 @@ internal sealed partial class DeclaredContracts(IServiceProvider services, ILogg
         Describe(States.Where(state => state.Address.GrainType == grainType), cancellationToken);
 
     /// <summary>The states of Orleans' grains and of the recipes are kept readable by their packages.</summary>
-    private static bool IsOfApplication(Type grainClass) => StoredMembers.IsOfApplication(grainClass)
+    private static bool IsOfApplication(Type grainClass) => grainClass.IsOfApplication
         && grainClass.Assembly.GetName().Name is not ("Orleans.Replication" or "Orleans.Replication.Recipes");
 
     /// <summary>
@@ -202,11 +202,11 @@ internal sealed partial class DeclaredContracts(IServiceProvider services, ILogg
         if (values.JsonSettings is not { } settings)
             return values.SerializerType == typeof(Storage.OrleansGrainStorageSerializer) ? Binary() : null;
         var (kind, name) = DataNames.Split(place);
-        var format = StateContract.Json + (JsonContractReader.IsUsual(settings) ? "" : $":{kind}/{StoredType.Escape(name)}");
-        return Reader(format, () => new JsonContractReader(format, settings, _build, Classes));
+        var format = StateContract.Json + (ContractReader.IsUsual(settings) ? "" : $":{kind}/{StoredType.Escape(name)}");
+        return Reader(format, () => ContractReader.ForJson(format, settings, _build, Classes));
     }
 
-    private ContractReader Binary() => Reader(StateContract.Binary, () => new BinaryContractReader(_build, Classes));
+    private ContractReader Binary() => Reader(StateContract.Binary, () => ContractReader.ForBinary(_build, Classes));
 
     private ContractReader Reader(string format, Func<ContractReader> create) =>
         _readers.TryGetValue(format, out var known) ? known : _readers[format] = create();

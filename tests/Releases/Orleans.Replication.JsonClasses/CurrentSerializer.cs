@@ -26,7 +26,7 @@ internal static class CurrentSerializer
         var settings = ProviderValues.Of(services, "storage", "json").JsonSettings!;
         var classes = new KnownClasses(services.GetRequiredService<IOptions<TypeManifestOptions>>().Value, []);
         var set = new ContractSet();
-        var reader = new JsonContractReader(StateContract.Json, settings, set, classes);
+        var reader = ContractReader.ForJson(StateContract.Json, settings, set, classes);
         var address = new StateAddress("grain", "state", "storage/json");
         set.States[address] = new(address, reader.Format, reader.Naming, reader.Read(state));
         return set;

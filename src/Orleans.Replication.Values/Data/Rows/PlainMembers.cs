@@ -3,6 +3,7 @@ using System.Reflection;
 using Newtonsoft.Json;
 using Newtonsoft.Json.Converters;
 using Newtonsoft.Json.Serialization;
+using Orleans.Replication.Serialization.Binary;
 using Orleans.Replication.Serialization.Classes;
 using Orleans.Replication.Serialization.Contracts;
 using Orleans.Replication.Serialization.Json;
@@ -17,7 +18,7 @@ internal sealed class PlainMembers
 {
     private readonly bool _isBinary;
     private readonly KnownClasses _classes;
-    private readonly IContractResolver _contracts;
+    private readonly JsonModels _json;
 
     /// <summary>Runs the application's converters; null unless the provider has Orleans' JSON serializer.</summary>
     private readonly JsonSerializer? _converting;
@@ -28,9 +29,8 @@ internal sealed class PlainMembers
     {
         _isBinary = isBinary;
         _classes = classes;
-        _contracts = (json is null ? null : JsonContracts.FindOwn(json))
-            ?? new IdMembers.Resolver(new JsonProbe(json ?? new(), new DefaultContractResolver()));
-        _converting = json is null ? null : CreateSerializer(json, _contracts);
+        _json = new(json ?? new(), json is null ? null : JsonContracts.FindOwn(json), plain: new());
+        _converting = json is null ? null : CreateSerializer(json, _json.WholeResolver);
     }
 
     public static PlainMember[] OfTuple(Type type) => Name(
@@ -39,15 +39,14 @@ internal sealed class PlainMembers
     public bool HasSubclasses(Type type) =>
         !type.IsSealed && (_isBinary ? _classes.SubclassesOf(type) : _classes.JsonSubclassesOf(type)).Any();
 
-    public bool StoresMembersOfCollection(Type type) => _isBinary && StoredMembers.Of(type) is { All: [_, ..] };
+    public bool StoresMembersOfCollection(Type type) => _isBinary && BinaryModels.ClassOf(type) is { Members: [_, ..] };
 
     /// <summary>Returns the function that writes a type as the application's converter does; null if it has none.</summary>
     public Func<object, string>? FindConverter(Type type)
     {
         if (_converting is null || type.IsAbstract || type == typeof(object))
             return null;
-        var converter = _contracts.ResolveContract(type).Converter ?? _converting.Converters.FirstOrDefault(one => one.CanConvert(type));
-        return converter is { CanWrite: true } && StoredMembers.IsOfApplication(converter.GetType()) ? Convert : null;
+        return _json.ConverterOf(type) is { CanWrite: true } converter && converter.GetType().IsOfApplication ? Convert : null;
     }
 
     /// <param name="items">The items of a collection that also has members.</param>
@@ -55,14 +54,14 @@ internal sealed class PlainMembers
     {
         if (type.IsInterface || type == typeof(object))
             return new([], IsOpaque: true);
-        if (_isBinary && StoredMembers.Of(type) is { All: [_, ..] all })
-            return new(Name(all.Select(one => one.Member).Where(member => !IsNotSerialized(member)), items), IsOpaque: false);
+        if (_isBinary && BinaryModels.ClassOf(type) is { Members: [_, ..] all })
+            return new(Name(all.Select(one => one.Declared!).Where(member => !IsNotSerialized(member)), items), IsOpaque: false);
 
         // The ids of a generated serializer can also follow from the public properties.
-        var isKnown = StoredMembers.IsOfApplication(type) && (!_isBinary || StoredMembers.Of(type) is not null);
-        if (_contracts.ResolveContract(type) is not JsonObjectContract contract)
+        var isKnown = type.IsOfApplication && (!_isBinary || BinaryModels.ClassOf(type) is not null);
+        if (_json.Of(type) is not ClassModel model)
             return new(Name(FieldsOf(type), items), IsOpaque: true);
-        var visible = JsonMember.Of(contract).Where(IsStored).Select(member => member.Declared).Union(OthersIn(type)).ToList();
+        var visible = model.Members.Where(IsStored).Select(member => member.Declared!).Union(OthersIn(type)).ToList();
         var isHidden = visible.Count == 0 && (!isKnown || (!_isBinary && _converting is null));
         return new(Name(isHidden ? FieldsOf(type) : visible, items), IsOpaque: !isKnown || isHidden);
     }
@@ -88,8 +87,8 @@ internal sealed class PlainMembers
         && contract.Properties.GetClosestMatchProperty(name) is { ValueProvider: { } provider }
         && provider.GetValue(owner) is null;
 
-    private static bool IsStored(JsonMember member) => !IsIgnored(member.Declared)
-        && (member.HoldsValue || member.HasOwnField || Getters.FindField(member) is not null);
+    private static bool IsStored(MemberModel member) =>
+        member is { IsWritten: true, Declared: { } declared } && (member.HoldsValue || member.ShowsField) && !IsIgnored(declared);
 
     /// <summary>The contracts know only the attributes of Newtonsoft.Json. A provider may use System.Text.Json instead.</summary>
     private static bool IsIgnored(MemberInfo member) =>
@@ -101,21 +100,15 @@ internal sealed class PlainMembers
 
     /// <summary>Returns the stored members that a contract does not list.</summary>
     private static IEnumerable<MemberInfo> OthersIn(Type type) =>
-        from level in LevelsOf(type)
-        from member in level.GetMembers(StoredMembers.Own)
+        from level in type.Levels
+        from member in level.GetMembers(ReflectionExtensions.Own)
         where member is FieldInfo or PropertyInfo { CanRead: true }
         where member.IsDefined(typeof(JsonExtensionDataAttribute))
             || member.IsDefined(typeof(System.Text.Json.Serialization.JsonIncludeAttribute))
         select member;
 
     private static IEnumerable<MemberInfo> FieldsOf(Type type) =>
-        from level in LevelsOf(type)
-        from field in level.GetFields(StoredMembers.Own)
-        where !IsNotSerialized(field)
-        select (MemberInfo)field;
-
-    /// <summary>A base class comes first.</summary>
-    private static IEnumerable<Type> LevelsOf(Type? type) => type is null ? [] : LevelsOf(type.BaseType).Append(type);
+        type.Levels.SelectMany(level => level.OwnMembers).Where(member => member is FieldInfo && !IsNotSerialized(member));
 
     private static PlainMember[] Name(IEnumerable<MemberInfo> members, PlainMember? items)
     {
@@ -123,13 +116,11 @@ internal sealed class PlainMembers
         List<PlainMember> named = [];
 
         // The members of a base class come first. So they have the same names in each subclass.
-        foreach (var member in members.OrderBy(member => LevelsOf(member.DeclaringType).Count()))
+        foreach (var member in members.OrderBy(member => member.DeclaringType!.Levels.Count()))
         {
-            var type = (member as FieldInfo)?.FieldType ?? ((PropertyInfo)member).PropertyType;
-            if (type.IsByRefLike || type.IsPointer || type.IsAssignableTo(typeof(Delegate)))
-                continue;
-            Func<object, object?> getter = member is FieldInfo field ? field.GetValue : ((PropertyInfo)member).GetValue;
-            named.Add(new(Claim(NameOf(member)), type, getter));
+            var type = member.ValueType;
+            if (!type.IsByRefLike && !type.IsPointer && !type.IsAssignableTo(typeof(Delegate)))
+                named.Add(new(Claim(NameOf(member)), type, member.Getter));
         }
 
         if (items is not null)
@@ -150,7 +141,7 @@ internal sealed class PlainMembers
     {
         if (member is not FieldInfo { IsPublic: false })
             return member.Name;
-        var property = Array.Find(member.DeclaringType!.GetProperties(StoredMembers.Own), one => MemberNames.AreSame(member.Name, one.Name));
+        var property = MemberNames.PropertiesFor(member).FirstOrDefault();
         return property?.Name ?? (MemberNames.Plain(member.Name).Split('>')[0] is [_, ..] plain ? plain : member.Name);
     }
 

@@ -1,8 +1,5 @@
-using System.Collections.Frozen;
 using System.Globalization;
-using System.Net;
 using System.Numerics;
-using System.Reflection;
 using System.Text;
 using System.Text.Json;
 using Orleans.Replication.Cluster.Messages;
@@ -21,49 +18,6 @@ internal static class PlainScalars
     private const int MaxDecimalBytes = 32;
 
     private static readonly CultureInfo Invariant = CultureInfo.InvariantCulture;
-
-    private static readonly FrozenDictionary<Type, ColumnKind> Kinds = new Dictionary<Type, ColumnKind>
-    {
-        [typeof(string)] = ColumnKind.Text,
-        [typeof(char)] = ColumnKind.Text,
-        [typeof(bool)] = ColumnKind.Boolean,
-        [typeof(sbyte)] = ColumnKind.Int8,
-        [typeof(short)] = ColumnKind.Int16,
-        [typeof(int)] = ColumnKind.Int32,
-        [typeof(long)] = ColumnKind.Int64,
-        [typeof(nint)] = ColumnKind.Int64,
-        [typeof(Int128)] = ColumnKind.Int128,
-        [typeof(byte)] = ColumnKind.Uint8,
-        [typeof(ushort)] = ColumnKind.Uint16,
-        [typeof(uint)] = ColumnKind.Uint32,
-        [typeof(ulong)] = ColumnKind.Uint64,
-        [typeof(nuint)] = ColumnKind.Uint64,
-        [typeof(UInt128)] = ColumnKind.Uint128,
-        [typeof(BigInteger)] = ColumnKind.BigInteger,
-        [typeof(Half)] = ColumnKind.Float,
-        [typeof(float)] = ColumnKind.Float,
-        [typeof(double)] = ColumnKind.Double,
-        [typeof(decimal)] = ColumnKind.Decimal,
-        [typeof(DateTime)] = ColumnKind.Timestamp,
-        [typeof(DateTimeOffset)] = ColumnKind.Timestamp,
-        [typeof(DateOnly)] = ColumnKind.Date,
-        [typeof(TimeOnly)] = ColumnKind.Time,
-        [typeof(TimeSpan)] = ColumnKind.Interval,
-        [typeof(Guid)] = ColumnKind.Uuid,
-        [typeof(byte[])] = ColumnKind.Bytes,
-    }.ToFrozenDictionary();
-
-    /// <summary>These types and their subclasses are shown as their text.</summary>
-    private static readonly Type[] Texts =
-    [
-        typeof(Enum), typeof(Uri), typeof(Version), typeof(IPAddress), typeof(IPEndPoint), typeof(CultureInfo), typeof(TimeZoneInfo),
-        typeof(StringBuilder), typeof(MemberInfo), typeof(GrainId), typeof(GrainType), typeof(IdSpan), typeof(SiloAddress),
-        typeof(StreamId), typeof(IAddressable),
-    ];
-
-    /// <returns>Null for a type that is not a scalar.</returns>
-    public static ColumnKind? KindOf(Type type) =>
-        Kinds.TryGetValue(type, out var kind) ? kind : Array.Exists(Texts, type.IsAssignableTo) ? ColumnKind.Text : null;
 
     /// <param name="column">Null for plain JSON. A decimal column grows to fit the value.</param>
     public static void Write(Utf8JsonWriter json, object value, ColumnType? column, GrainId grain)

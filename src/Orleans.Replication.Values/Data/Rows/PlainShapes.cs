@@ -2,7 +2,6 @@ using System.Collections;
 using System.Collections.Immutable;
 using System.Collections.Specialized;
 using System.Reflection;
-using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 using System.Text.Json;
 using System.Text.Json.Nodes;
@@ -14,7 +13,7 @@ using Orleans.Replication.Serialization.Classes;
 namespace Orleans.Replication.Data;
 
 /// <summary>How the values of one type appear in a plain row.</summary>
-internal abstract record PlainShape;
+internal closed record PlainShape;
 
 internal sealed record ScalarShape(ColumnKind Kind) : PlainShape;
 
@@ -62,9 +61,6 @@ internal sealed class PlainShapes(PlainMembers members)
     /// <summary>True if a place of this type may hold a subclass, which has other members.</summary>
     public bool IsPolymorphic(Type type) => type.IsAbstract || type == typeof(object) || members.HasSubclasses(type);
 
-    private static Type[]? ArgumentsOf(Type type, Type open) => type.GetInterfaces().Prepend(type)
-        .FirstOrDefault(one => one.IsGenericType && one.GetGenericTypeDefinition() == open)?.GenericTypeArguments;
-
     private static TDelegate Bind<TDelegate>(string method, Type first, Type second)
         where TDelegate : Delegate =>
         typeof(Generic<,>).MakeGenericType(first, second).GetMethod(method, BindingFlags.Public | BindingFlags.Static)!
@@ -72,7 +68,7 @@ internal sealed class PlainShapes(PlainMembers members)
 
     private static PlainShape? FindBuiltIn(Type type)
     {
-        if (PlainScalars.KindOf(type) is { } kind)
+        if (type.AsScalar?.Column is { } kind)
             return new ScalarShape(kind);
         if (type.IsAssignableTo(typeof(JToken)))
             return new JsonShape(value => ((JToken)value).ToString(Newtonsoft.Json.Formatting.None));
@@ -95,14 +91,14 @@ internal sealed class PlainShapes(PlainMembers members)
     private static PlainShape CollectionOf(Type type)
     {
         var item = ItemOf(type);
-        var isDictionary = (ArgumentsOf(type, typeof(IDictionary<,>)) ?? ArgumentsOf(type, typeof(IReadOnlyDictionary<,>))) is not null;
-        return isDictionary && item.GenericTypeArguments is [var key, var value] && PlainScalars.KindOf(key) is not null
+        var isDictionary = (type.ArgumentsOf(typeof(IDictionary<,>)) ?? type.ArgumentsOf(typeof(IReadOnlyDictionary<,>))) is not null;
+        return isDictionary && item.GenericTypeArguments is [var key, var value] && key.AsScalar?.Column is not null
             ? new MapShape(key, value, Bind<Func<object, IEnumerable<(object, object?)>>>(nameof(Generic<,>.PairsOf), key, value))
             : new ListShape(item);
     }
 
     private static Type ItemOf(Type collection) =>
-        ArgumentsOf(collection, typeof(IEnumerable<>))?[0]
+        collection.ArgumentsOf(typeof(IEnumerable<>))?[0]
         ?? (collection.IsAssignableTo(typeof(IDictionary)) ? typeof(DictionaryEntry) : typeof(object));
 
     private static Dictionary<string, string[]?> ToDictionary(NameValueCollection values) =>
@@ -122,14 +118,11 @@ internal sealed class PlainShapes(PlainMembers members)
         return part;
     }
 
-    private static bool IsTuple(Type type) => type == typeof(DictionaryEntry) || (type.IsGenericType && !StoredMembers.IsOfApplication(type)
-        && (type.IsAssignableTo(typeof(ITuple)) || type.GetGenericTypeDefinition() == typeof(KeyValuePair<,>)));
-
     private PlainShape Create(Type type, bool isState)
     {
         if (FindBuiltIn(type) is { } builtIn)
             return builtIn;
-        if (IsTuple(type))
+        if (type.IsTuple || type == typeof(DictionaryEntry))
             return new ObjectShape(PlainMembers.OfTuple(type), IsOpaque: false);
         if (!isState && members.FindConverter(type) is { } converter)
             return new JsonShape(converter);
@@ -139,7 +132,7 @@ internal sealed class PlainShapes(PlainMembers members)
         // The binary serializer also stores the members of an application's collection.
         if (!members.StoresMembersOfCollection(type))
             return CollectionOf(type);
-        if (!ClassFields.Of(type).HasItems)
+        if (!type.HasItems)
             return members.Describe(type);
         var item = ItemOf(type);
         return members.Describe(type, new("Items", item.MakeArrayType(), Bind<Func<object, object?>>(nameof(Generic<,>.ItemsOf), item, item)));

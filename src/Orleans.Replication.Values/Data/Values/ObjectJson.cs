@@ -4,6 +4,7 @@ using System.Runtime.CompilerServices;
 using System.Text;
 using Newtonsoft.Json;
 using Newtonsoft.Json.Serialization;
+using Orleans.Replication.Serialization.Binary;
 using Orleans.Replication.Serialization.Classes;
 using Orleans.Replication.Serialization.Json;
 
@@ -88,14 +89,14 @@ internal sealed class ObjectJson(JsonSerializerSettings orleans)
     private sealed class Contracts(JsonView view) : DefaultContractResolver
     {
         protected override List<MemberInfo> GetSerializableMembers(Type objectType) =>
-            view == JsonView.Stored && StoredMembers.Of(objectType) is { All: [_, ..] stored }
-                ? stored.ConvertAll(one => one.Member)
+            view == JsonView.Stored && BinaryModels.ClassOf(objectType) is { Members: [_, ..] stored }
+                ? [.. stored.Select(one => one.Declared!)]
                 : base.GetSerializableMembers(objectType);
 
         protected override JsonObjectContract CreateObjectContract(Type objectType)
         {
             var contract = base.CreateObjectContract(objectType);
-            if (view == JsonView.Stored && !objectType.IsAbstract && StoredMembers.Of(objectType) is { All: [_, ..] })
+            if (view == JsonView.Stored && !objectType.IsAbstract && BinaryModels.ClassOf(objectType) is { Members: [_, ..] })
                 contract.DefaultCreator ??= () => RuntimeHelpers.GetUninitializedObject(objectType);
 
             // An import may bring the record of a provider with JSON.
@@ -116,12 +117,10 @@ internal sealed class ObjectJson(JsonSerializerSettings orleans)
 
         protected override JsonProperty CreateProperty(MemberInfo member, MemberSerialization memberSerialization)
         {
-            var (property, type) = (base.CreateProperty(member, memberSerialization), member.DeclaringType!);
-            if (StoredMembers.Of(type)?.All.Find(one => one.Member.HasSameMetadataDefinitionAs(member)).Member is not { } stored)
-                return property;
-            var target = stored is PropertyInfo { SetMethod: null }
-                ? type.GetField($"<{stored.Name}>k__BackingField", StoredMembers.Own)
-                : stored;
+            var property = base.CreateProperty(member, memberSerialization);
+            var stored = BinaryModels.ClassOf(member.DeclaringType!)?.Members.Select(one => one.Declared!)
+                .FirstOrDefault(member.HasSameMetadataDefinitionAs);
+            var target = stored is PropertyInfo { SetMethod: null } ? stored.OwnField : stored;
             if (target is null)
                 return property;
 

@@ -78,7 +78,7 @@ internal sealed partial class NotedRules(
     {
         var set = new ContractSet();
         var classes = new KnownClasses(services.GetRequiredService<IOptions<TypeManifestOptions>>().Value, services.GetServices<FormerTypeName>());
-        new BinaryContractReader(set, classes).Read(stored);
+        ContractReader.ForBinary(set, classes).Read(stored);
         return [.. set.Types.Where(type => type.Kind is TypeKind.Class or TypeKind.Struct)];
     }
 

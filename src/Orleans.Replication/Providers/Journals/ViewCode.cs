@@ -32,7 +32,7 @@ internal sealed class ViewCode
     private readonly List<Type> _classes;
 
     private ViewCode(Type[] roots) =>
-        _classes = [.. roots.Where(StoredMembers.IsOfApplication).Select(root => root.Assembly).Distinct().SelectMany(TypesOf)];
+        _classes = [.. roots.Where(one => one.IsOfApplication).Select(root => root.Assembly).Distinct().SelectMany(TypesOf)];
 
     public static string DigestOf(Type grain, Type view, Type @event) =>
         Known.GetOrAdd((grain, view, @event), static key => new ViewCode([key.Grain, key.View, key.Event]).Compute(key.Grain, key.View));
@@ -84,9 +84,9 @@ internal sealed class ViewCode
                 Add([outer.GetElementType()]);
             else if (member is Type { IsConstructedGenericType: true } generic)
                 Add([generic.GetGenericTypeDefinition(), .. generic.GenericTypeArguments]);
-            else if (member is Type { IsGenericParameter: false, IsFunctionPointer: false } type && StoredMembers.IsOfApplication(type))
+            else if (member is Type { IsGenericParameter: false, IsFunctionPointer: false } type && type.IsOfApplication)
                 Open(type);
-            else if (member is MethodBase { DeclaringType: { IsArray: false } owner } && StoredMembers.IsOfApplication(owner))
+            else if (member is MethodBase { DeclaringType: { IsArray: false } owner } && owner.IsOfApplication)
                 Open(member.Module.ResolveMethod(member.MetadataToken)!);
         }
 

@@ -4,6 +4,7 @@ using Orleans.EventSourcing;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Serialization.Binary;
 using Orleans.Replication.Serialization.Classes;
+using Orleans.Replication.Serialization.RoundTrips;
 using Orleans.Replication.Serialization.Shapes;
 using Orleans.Serialization;
 

@@ -46,9 +46,7 @@ public sealed class Builds : IDisposable
         var set = new ContractSet();
         var settings = new JsonSerializerSettings(ValuesOf(Json).JsonSettings!);
         change?.Invoke(settings);
-        ContractReader reader = format == Binary
-            ? new BinaryContractReader(set, Classes)
-            : new JsonContractReader(Json, settings, set, Classes);
+        var reader = format == Binary ? ContractReader.ForBinary(set, Classes) : ContractReader.ForJson(Json, settings, set, Classes);
         set.States[Address] = new(Address, format, reader.Naming, reader.Read(type));
         return Edit(Edit(set, "Before", "After"), "Later", "After");
     }

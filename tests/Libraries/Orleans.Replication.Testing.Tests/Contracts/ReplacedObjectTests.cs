@@ -152,7 +152,7 @@ public sealed class ReplacedObjectTests(RunningBuilds builds) : IClassFixture<Ru
             if (next is null or string || !found.Add(next))
                 continue;
             var fields = next.GetType().Namespace == typeof(KeptMembers).Namespace && next is not RecordFormat
-                ? next.GetType().GetFields(Serialization.Classes.StoredMembers.Own)
+                ? next.GetType().GetFields(Serialization.Classes.ReflectionExtensions.Own)
                 : [];
             foreach (var inner in (next as System.Collections.IEnumerable)?.Cast<object?>() ?? fields.Select(field => field.GetValue(next)))
                 waiting.Push(inner);

@@ -15,8 +15,7 @@ public sealed partial class InternalsAccessTests
     private static readonly string Source = Path.Combine(FindRepository(), "src");
 
     /// <summary>The Raft package does not reference Orleans, and checks its own use of DotNext.</summary>
-    private static readonly string[] Exempt =
-        ["Orleans.Replication/Internals/", "Orleans.Replication.Values/Internals/", "Orleans.Replication.Raft/"];
+    private static readonly string[] Exempt = ["Orleans.Replication/Internals/", "Orleans.Replication.Values/Internals/", "Orleans.Replication.Raft/"];
 
     private static readonly HashSet<string> HiddenTypes = FindHiddenTypes();
 
@@ -29,16 +28,17 @@ public sealed partial class InternalsAccessTests
         from use in FindUses(File.ReadAllText(file))
         select $"{Path.GetFileName(path)}: {use}",
         // The types of the application.
-        "ClassFields.cs: StoredMembers.Own", "JsonExtensions.cs: StoredMembers.Own", "MemberNames.cs: StoredMembers.Own",
-        "StoredMembers.cs: NonPublic", "StoredMembers.cs: GetMember", "StoredMembers.cs: GetProperty",
-        "ObjectJson.cs: StoredMembers.Own", "ObjectJson.cs: GetField", "ObjectJson.cs: GetProperty",
-        "StateMethod.cs: NonPublic", "Immutability.cs: StoredMembers.Own",
-        "MovedTypes.cs: GetType", "JsonProbe.cs: GetType", "JsonMember.cs: GetMember", "JsonMember.cs: StoredMembers.Own",
-        "IdMembers.cs: StoredMembers.Own", "IdMembers.cs: GetProperty", "StackOrder.cs: StoredMembers.Own",
-        "StoredFormat.cs: nonPublic", "StoredFormat.cs: GetField", "StoredFormat.cs: StoredMembers.Own",
-        "SkippedInitializers.cs: StoredMembers.Own", "RecordFormat.cs: StoredMembers.Own", "BinaryRecords.cs: GetMember",
-        "JsonRecords.cs: GetMember", "JsonRecords.cs: StoredMembers.Own", "PlainMembers.cs: StoredMembers.Own",
-        "RecordFormat.cs: GetMethod", "FailureFilter.cs: GetType",
+        "ReflectionExtensions.cs: NonPublic", "ReflectionExtensions.cs: nonPublic", "ReflectionExtensions.cs: GetField",
+        "ReflectionExtensions.cs: ReflectionExtensions", "ReflectionExtensions.cs: OwnMembers", "ReflectionExtensions.cs: OwnField",
+        "BinaryModels.cs: ReflectionExtensions", "BinaryModels.cs: OwnMembers", "BinaryModels.cs: GetMember", "BinaryModels.cs: GetProperty",
+        "ClassModel.cs: ReflectionExtensions", "ClassModel.cs: GetMethod", "MemberNames.cs: OwnMembers", "Immutability.cs: OwnMembers",
+        "JsonExtensions.cs: ReflectionExtensions", "JsonExtensions.cs: OwnMembers", "SkippedInitializers.cs: ReflectionExtensions",
+        "JsonMember.cs: ReflectionExtensions", "JsonMember.cs: GetMember", "IdMembers.cs: OwnMembers", "IdMembers.cs: OwnField",
+        "IdMembers.cs: GetProperty",
+        "StackOrder.cs: ReflectionExtensions", "JsonFormat.cs: OwnMembers", "BinaryFormat.cs: OwnField",
+        "StoredFormat.cs: ReflectionExtensions", "StoredFormat.cs: OwnMembers", "OmittedFields.cs: OwnMembers", "OmittedFields.cs: OwnField",
+        "ObjectJson.cs: OwnField", "ObjectJson.cs: GetProperty", "PlainMembers.cs: ReflectionExtensions", "PlainMembers.cs: OwnMembers",
+        "StateMethod.cs: NonPublic", "MovedTypes.cs: GetType", "JsonProbe.cs: GetType", "FailureFilter.cs: GetType",
         // The code of the application.
         "ViewCode.cs: NonPublic", "SelectorCode.cs: GetMethod", "SelectorCode.cs: NonPublic",
         // Whether a grain overrides a protected method.
@@ -113,7 +113,7 @@ public sealed partial class InternalsAccessTests
 
     [GeneratedRegex(
         """
-        \b(?:NonPublic|nonPublic|UnsafeAccessor(?:Type)?|DynamicMethod|dynamic(?=[ )]) | StoredMembers\.Own
+        \b(?:NonPublic|nonPublic|UnsafeAccessor(?:Type)?|DynamicMethod|dynamic(?=[ )]) | ReflectionExtensions | OwnMembers | OwnField
         | GetRuntime(?:Field|Propert|Method)\w* | (?:Get)?Declared(?:Field|Propert|Method|Member|Constructor|NestedType)\w*
         | Get(?:Field|Property|Method|Member|NestedType|Interface|Type)(?=\((?!\)|nameof\())
         | [GS]etArgument | (?:Get)?(?:Method|Interface|Activity)Name | InterfaceMethod | ImplementationMethod | GetInterfaceType

@@ -23,7 +23,7 @@ public sealed class SiloLayerTests
 
     private static readonly PackageLayers Values = new(
         SiloPackage.Values,
-        "Common", "Internals", "Classes", "Binary", "Records", "Shapes", "RoundTrips", "Kept", "States", "Json", "TypeNames", "Values",
+        "Common", "Internals", "Classes", "Binary", "Records", "Shapes", "RoundTrips", "Json", "Kept", "States", "TypeNames", "Values",
         "Contracts", "Builds", "Data");
 
     [Fact]

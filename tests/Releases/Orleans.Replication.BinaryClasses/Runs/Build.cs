@@ -72,7 +72,7 @@ internal sealed class Build : IAsyncDisposable
         var manifest = new TypeManifestOptions();
         manifest.Serializers.UnionWith(CommonTypes.Append(ClassOf(pair)).SelectMany(type => Codecs[type.Name]));
         var set = new ContractSet();
-        var reader = new BinaryContractReader(set, new(manifest, []));
+        var reader = ContractReader.ForBinary(set, new(manifest, []));
         var address = new StateAddress("grain", "state", "states");
         set.States[address] = new(address, reader.Format, reader.Naming, reader.Read(StoreOf(pair).Type));
         return set;

@@ -4,6 +4,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Releases.Tests.Data;
+using Orleans.Replication.Serialization.Classes;
 using Orleans.Replication.Serialization.Shapes;
 using Orleans.Replication.Serialization.States;
 using Orleans.Replication.Tables;

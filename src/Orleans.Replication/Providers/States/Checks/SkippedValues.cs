@@ -2,8 +2,10 @@ using System.Diagnostics.CodeAnalysis;
 using System.Reflection;
 using System.Runtime.CompilerServices;
 using Microsoft.Extensions.Options;
+using Orleans.Replication.Serialization.Binary;
 using Orleans.Replication.Serialization.Classes;
 using Orleans.Replication.Serialization.Contracts;
+using Orleans.Replication.Serialization.RoundTrips;
 using Orleans.Replication.Serialization.States;
 using Orleans.Serialization.Configuration;
 
@@ -151,12 +153,11 @@ internal sealed class SkippedValues<TState>(StateSerializer<TState> states, IOpt
     private FieldInfo[] FindFields()
     {
         var type = typeof(TState);
-        if (StoredMembers.Of(type) is not { } stored || states.CreateInitial() is not { } initial
+        if (BinaryModels.ClassOf(type) is not { } stored || states.CreateInitial() is not { } initial
             || type.GetConstructors().Any(one => one.GetParameters().All(parameter => parameter.IsOptional)))
             return [];
         var names = SkippedInitializers.In(type, new(manifest.Value, formerNames: []));
-        names.IntersectWith(stored.All.Select(one => MemberNames.Loose(one.Member.Name)));
-        var fields = ClassFields.Of(type).Fields.Select(one => one.Field);
-        return [.. fields.Where(one => names.Contains(MemberNames.Loose(one.Name)) && Lacks(one, initial))];
+        names.IntersectWith(stored.Members.Select(one => MemberNames.Loose(one.Declared!.Name)));
+        return [.. OmittedFields.FieldsOf(type).Where(one => names.Contains(MemberNames.Loose(one.Name)) && Lacks(one, initial))];
     }
 }

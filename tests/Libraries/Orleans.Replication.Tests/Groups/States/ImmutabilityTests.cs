@@ -1,5 +1,5 @@
 using System.Collections.Immutable;
-using Orleans.Replication.Serialization.Classes;
+using Orleans.Replication.Serialization.States;
 using Orleans.Replication.Tests.Grains;
 using Orleans.Replication.Tests.Providers.Storage;
 

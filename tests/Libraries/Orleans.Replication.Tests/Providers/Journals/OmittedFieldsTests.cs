@@ -7,7 +7,7 @@ using Orleans.Providers;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Providers.Journals;
 using Orleans.Replication.Serialization.Binary;
-using Orleans.Replication.Serialization.Classes;
+using Orleans.Replication.Serialization.RoundTrips;
 using Orleans.Replication.Tests.Groups.States;
 using Orleans.Replication.Tests.Silos;
 using Orleans.Runtime;

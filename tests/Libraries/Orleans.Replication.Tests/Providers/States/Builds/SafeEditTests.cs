@@ -1,7 +1,7 @@
 using System.Globalization;
 using System.Reflection;
 using Microsoft.Extensions.DependencyInjection;
-using Orleans.Replication.Serialization.Classes;
+using Orleans.Replication.Serialization.Binary;
 using Orleans.Runtime;
 using Values = System.Collections.Generic.Dictionary<(int Section, uint Id), decimal?>;
 
@@ -48,12 +48,12 @@ public sealed class SafeEditTests(OrdinaryCodeTests.Strict silo) : IClassFixture
         Assert.True(faults.Count == 0, string.Join('\n', faults));
     }
 
-    private static IEnumerable<PropertyInfo> MembersOf<T>() => StoredMembers.Of(typeof(T))!.All.Select(one => (PropertyInfo)one.Member);
+    private static IEnumerable<PropertyInfo> MembersOf<T>() => BinaryModels.ClassOf(typeof(T))!.Members.Select(one => (PropertyInfo)one.Declared!);
 
     /// <summary>Returns the value in each place as a number. A text that is not a number counts as null.</summary>
-    private static Values ValuesOf(object account) => StoredMembers.Of(account.GetType())!.All.ToDictionary(
-        one => (one.Section, one.Id),
-        one => ((PropertyInfo)one.Member).GetValue(account) is not (null or "nobody") and var value
+    private static Values ValuesOf(object account) => BinaryModels.ClassOf(account.GetType())!.Members.ToDictionary(
+        one => one.Place,
+        one => ((PropertyInfo)one.Declared!).GetValue(account) is not (null or "nobody") and var value
             ? Convert.ToDecimal(value, CultureInfo.InvariantCulture)
             : (decimal?)null);
 

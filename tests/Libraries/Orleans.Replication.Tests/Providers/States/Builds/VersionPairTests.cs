@@ -1,6 +1,6 @@
 using System.Linq.Expressions;
 using CsCheck;
-using Orleans.Replication.Serialization.Classes;
+using Orleans.Replication.Serialization.Binary;
 
 namespace Orleans.Replication.Tests.Providers.States.Builds;
 
@@ -35,8 +35,8 @@ public sealed class VersionPairTests
             iter: 4_000);
     }
 
-    private static bool AddsMember(Type caller, Type leader) => StoredMembers.Of(leader)?.All.Exists(added =>
-        StoredMembers.Of(caller)?.All.FindAll(one => (one.Section, one.Id) == (added.Section, added.Id)) is not [var known]
+    private static bool AddsMember(Type caller, Type leader) => BinaryModels.ClassOf(leader)?.Members.Any(added =>
+        BinaryModels.ClassOf(caller)?.Members.Where(one => one.Place == added.Place).ToList() is not [var known]
         || AddsMember(known.Type, added.Type)) == true;
 
     private interface ICall
