@@ -1,5 +1,4 @@
 using System.IO.Pipes;
-using System.Runtime.InteropServices;
 using System.Text;
 using Microsoft.Win32.SafeHandles;
 
@@ -37,12 +36,13 @@ internal static class StandardOutput
     /// <returns>Null on Windows if the output is something else, such as a file.</returns>
     private static WatchedPipe? OpenPipe()
     {
-        const int OnWindows = -11;
         if (!OperatingSystem.IsWindows())
             return new(new UnixStream(UnixStream.Output));
         try
         {
-            var handle = new SafePipeHandle(GetStdHandle(OnWindows), ownsHandle: false);
+            // The handle of the console is not owned, so it stays open.
+            using var output = Console.OpenStandardOutputHandle();
+            var handle = new SafePipeHandle(output.DangerousGetHandle(), ownsHandle: false);
             return new(new AnonymousPipeClientStream(PipeDirection.Out, handle));
         }
         catch (Exception error) when (error is IOException or ArgumentException)
@@ -50,10 +50,6 @@ internal static class StandardOutput
             return null;
         }
     }
-
-    [DllImport("kernel32")]
-    [DefaultDllImportSearchPaths(DllImportSearchPath.System32)]
-    private static extern nint GetStdHandle(int which);
 
     /// <summary>
     /// Notices that the reader has gone. The streams of <see cref="Console"/> hide that. It is never closed.

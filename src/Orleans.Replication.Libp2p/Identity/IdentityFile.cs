@@ -1,4 +1,3 @@
-using System.Runtime.InteropServices;
 using System.Runtime.Versioning;
 using System.Security.Cryptography;
 using Microsoft.Win32.SafeHandles;
@@ -180,9 +179,11 @@ internal static class IdentityFile
     }
 
     /// <summary>Links the finished key to its final name. When another process was first, its key is kept.</summary>
+    /// <remarks>A link is atomic. <see cref="File.Move(string, string)"/> checks first, and can replace a file that is created in between.</remarks>
     private static void Publish(string temporary, string full)
     {
-        if (FileSystemCalls.TryLink(temporary, full) is not null)
+        // On Windows, only a file that is written through has a durable name.
+        if (!OperatingSystem.IsWindows() && TryLink(temporary, full))
             return;
 
         try
@@ -192,6 +193,20 @@ internal static class IdentityFile
         catch (IOException) when (Path.Exists(full))
         {
             // Another process has created the key.
+        }
+    }
+
+    /// <returns>True if the name exists now, whichever process has created it.</returns>
+    private static bool TryLink(string existing, string name)
+    {
+        try
+        {
+            File.CreateHardLink(name, existing);
+            return true;
+        }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+        {
+            return Path.Exists(name);
         }
     }
 
@@ -222,29 +237,4 @@ internal static class IdentityFile
             CryptographicOperations.ZeroMemory(bytes);
         }
     }
-}
-
-/// <summary>System calls for durable files that .NET does not offer.</summary>
-internal static partial class FileSystemCalls
-{
-    private const int AlreadyExists = 17; // EEXIST, the same value on Linux and macOS.
-
-    /// <summary>
-    /// Creates a hard link, if the new name does not exist. This is atomic: of several concurrent callers, exactly one succeeds.
-    /// <see cref="File.Move(string, string)"/> is not atomic: it checks first, and can replace a file that was created in between.
-    /// </summary>
-    /// <returns>
-    /// True: the link was created. False: the name already exists. Null: the file system does not support hard links.
-    /// </returns>
-    internal static bool? TryLink(string existing, string name)
-    {
-        if (OperatingSystem.IsWindows())
-            return null;
-        if (Link(existing, name) == 0)
-            return true;
-        return Marshal.GetLastPInvokeError() == AlreadyExists ? false : null;
-    }
-
-    [LibraryImport("libc", EntryPoint = "link", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
-    private static partial int Link(string existing, string name);
 }

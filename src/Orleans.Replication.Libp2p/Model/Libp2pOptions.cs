@@ -61,7 +61,7 @@ public sealed class Libp2pOptions
 
     /// <summary>
     /// The DNS servers for <c>/dns…</c> addresses. Default: empty; the system's resolver is used, and its DNS servers for the TXT records of
-    /// <c>/dnsaddr</c>. Names are resolved again for every dial.
+    /// <c>/dnsaddr</c>. Names are resolved again for every dial. On Windows, the servers must have port 53 and one address family.
     /// </summary>
     public IList<System.Net.IPEndPoint> NameServers { get; } = [];
 

@@ -1,6 +1,5 @@
 using System.Net;
 using System.Net.Sockets;
-using DnsClient;
 using Orleans.Replication.Libp2p.Addresses;
 
 namespace Orleans.Replication.Libp2p.Swarm;
@@ -94,14 +93,14 @@ internal sealed class AddressResolver(NameService names)
 /// </summary>
 internal sealed class NameService
 {
-    private readonly Lazy<LookupClient> _client;
+    private readonly DnsResolverOptions _options;
     private readonly SharedLookups<(string Name, AddressFamily Family), IPAddress[]> _addresses;
     private readonly SharedLookups<string, IReadOnlyList<string>> _texts;
 
     /// <param name="servers">The DNS servers; empty for those of the system.</param>
     internal NameService(IReadOnlyList<IPEndPoint> servers)
     {
-        _client = new(() => NewClient(servers));
+        _options = new() { Servers = [.. servers] };
         _addresses = new(key => servers.Count == 0 ? Dns.GetHostAddressesAsync(key.Name, key.Family) : QueryAddressesAsync(key.Name, key.Family));
         _texts = new(QueryTextsAsync);
     }
@@ -120,35 +119,19 @@ internal sealed class NameService
         return _texts.JoinAsync(name).WaitAsync(cancellationToken);
     }
 
+    /// <returns>No addresses if the name does not exist.</returns>
     private async Task<IPAddress[]> QueryAddressesAsync(string name, AddressFamily family)
     {
-        List<IPAddress> addresses = [];
-        if (family != AddressFamily.InterNetworkV6)
-        {
-            var answer = await _client.Value.QueryAsync(name, QueryType.A).ConfigureAwait(false);
-            addresses.AddRange(answer.Answers.ARecords().Select(record => record.Address));
-        }
-
-        if (family != AddressFamily.InterNetwork)
-        {
-            var answer = await _client.Value.QueryAsync(name, QueryType.AAAA).ConfigureAwait(false);
-            addresses.AddRange(answer.Answers.AaaaRecords().Select(record => record.Address));
-        }
-
-        return [.. addresses];
+        using var resolver = new DnsResolver(_options);
+        var answer = await resolver.ResolveAddressesAsync(name, family).ConfigureAwait(false);
+        return [.. answer.Records.Select(record => record.Address)];
     }
 
+    /// <returns>No texts if the name does not exist.</returns>
     private async Task<IReadOnlyList<string>> QueryTextsAsync(string name)
     {
-        var answer = await _client.Value.QueryAsync(name, QueryType.TXT).ConfigureAwait(false);
-        return [.. answer.Answers.TxtRecords().Select(record => string.Concat(record.Text))];
-    }
-
-    private static LookupClient NewClient(IReadOnlyList<IPEndPoint> servers)
-    {
-        var options = servers.Count > 0 ? new LookupClientOptions([.. servers]) : new LookupClientOptions();
-        options.UseCache = false;
-        options.ThrowDnsErrors = false; // For a name that does not exist, return no records.
-        return new LookupClient(options);
+        using var resolver = new DnsResolver(_options);
+        var answer = await resolver.ResolveTxtAsync(name).ConfigureAwait(false);
+        return [.. answer.Records.Select(record => string.Concat(record.Values))];
     }
 }

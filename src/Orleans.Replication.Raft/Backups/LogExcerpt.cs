@@ -1,7 +1,7 @@
+using System.IO.Compression;
 using Orleans.Replication.Raft.Log;
 using Orleans.Replication.Raft.StateMachine;
 using Orleans.Replication.Raft.Storage;
-using ZstdSharp;
 
 namespace Orleans.Replication.Raft.Backups;
 
@@ -36,7 +36,7 @@ internal sealed class LogExcerpt(Func<long, IReadOnlyList<ReceivedEntry>?> read,
     /// <exception cref="InvalidDataException">The excerpt does not lead from that state to this one.</exception>
     public static void Apply(string folder, LogReplay replay, RaftBackupInfo end, CancellationToken cancellationToken)
     {
-        using var unpacked = new DecompressionStream(File.OpenRead(Path.Combine(folder, FileName)), leaveOpen: false);
+        using var unpacked = new ZstandardStream(File.OpenRead(Path.Combine(folder, FileName)), CompressionMode.Decompress);
         using var file = new BinaryReader(new BufferedStream(unpacked, BufferBytes));
         var (index, digest) = (file.ReadInt64(), StateDigest.Decode(file.ReadBytes(StateDigest.EncodedBytes)));
         if (index != replay.Position.Index)
@@ -71,7 +71,7 @@ internal sealed class LogExcerpt(Func<long, IReadOnlyList<ReceivedEntry>?> read,
     {
         var (began, last) = (time.GetTimestamp(), until.Position.Index);
         var maxBytes = Math.Max(MinReplayBytes, 2 * (state.FileBytes + state.UnwrittenBytes)) - since.ReplayBytes;
-        using var packed = new CompressionStream(destination, level: 1);
+        using var packed = new ZstandardStream(destination, new ZstandardCompressionOptions { Quality = 1 }, leaveOpen: true);
         using var file = new BinaryWriter(new BufferedStream(packed, BufferBytes));
         file.Write(since.Index);
         file.Write(until.Digest.Encode());

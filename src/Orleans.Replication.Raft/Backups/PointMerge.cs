@@ -1,6 +1,5 @@
 using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Raft.Storage;
-using ZstdSharp;
 
 namespace Orleans.Replication.Raft.Backups;
 
@@ -36,8 +35,7 @@ internal sealed class PointMerge(PointFolder folder, List<PointFile> chain, stri
                 {
                     await group.AddAsync(bytes, part, isStart: place == group.Start, cancellationToken).ConfigureAwait(false);
                 }
-                catch (Exception error)
-                    when (error is InvalidDataException or LogFormatException or EndOfStreamException or ZstdException)
+                catch (Exception error) when (error is InvalidDataException or LogFormatException or EndOfStreamException)
                 {
                     throw folder.RefuseDamaged(file, $"Group '{part.Name}': {error.Message}");
                 }

@@ -2,7 +2,6 @@ using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Raft.Runtime;
 using Orleans.Replication.Raft.StateMachine;
 using Orleans.Replication.Raft.Storage;
-using ZstdSharp;
 
 namespace Orleans.Replication.Raft.Backups;
 
@@ -53,7 +52,7 @@ internal sealed class PointWalk(string folder, string? scratch) : IDisposable
                 await AddAsync(group, replay, cancellationToken).ConfigureAwait(false);
             }
             catch (Exception error) when (error
-                is InvalidDataException or LogFormatException or EndOfStreamException or ZstdException or FileNotFoundException)
+                is InvalidDataException or LogFormatException or EndOfStreamException or FileNotFoundException)
             {
                 replay.Problem = $"{_files[replay.Next].Name} is damaged. Group '{group}': {error.Message}";
             }

@@ -1,4 +1,3 @@
-using System.Runtime.InteropServices;
 using Microsoft.Extensions.Logging;
 using Orleans.Replication.Raft.Runtime;
 
@@ -89,11 +88,21 @@ internal static class DurableFile
         }
     }
 
-    private static bool TryLink(string source, string target) => !OperatingSystem.IsWindows() && Link(source, target) == 0;
-
-    [DllImport("libc", EntryPoint = "link", SetLastError = true, CharSet = CharSet.Ansi, BestFitMapping = false, ThrowOnUnmappableChar = true)]
-    [DefaultDllImportSearchPaths(DllImportSearchPath.SafeDirectories)]
-    private static extern int Link(string source, string target);
+    /// <returns>False on Windows, and if the file system has no hard links.</returns>
+    private static bool TryLink(string source, string target)
+    {
+        if (OperatingSystem.IsWindows())
+            return false;
+        try
+        {
+            File.CreateHardLink(target, source);
+            return true;
+        }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+        {
+            return false;
+        }
+    }
 }
 
 /// <summary>

@@ -64,7 +64,7 @@ internal sealed record NotedContract(IReadOnlyList<long> Served, IReadOnlyList<O
     {
         try
         {
-            using var deflate = new DeflateStream(new MemoryStream(Packed.ToArray()), CompressionMode.Decompress);
+            using var deflate = new DeflateStream(new ReadOnlyMemoryStream(Packed), CompressionMode.Decompress);
             using var text = new MemoryStream();
             var buffer = new byte[16 << 10];
             while (text.Length <= MaxTextBytes && deflate.Read(buffer) is > 0 and var read)

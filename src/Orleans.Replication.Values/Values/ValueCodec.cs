@@ -1,4 +1,3 @@
-using System.Runtime.InteropServices;
 using Newtonsoft.Json;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Serialization.Binary;
@@ -153,8 +152,7 @@ internal sealed class ValueCodec(
     private async ValueTask<T?> DecodeStreamAsync<T>(ReadOnlyMemory<byte> bytes, CancellationToken cancellationToken)
     {
         var streaming = (IGrainStorageStreamingSerializer)serializer;
-        var array = MemoryMarshal.TryGetArray(bytes, out var segment) ? segment : bytes.ToArray();
-        using var stream = new MemoryStream(array.Array!, array.Offset, array.Count, writable: false);
+        using var stream = new ReadOnlyMemoryStream(bytes);
         try
         {
             return await streaming.DeserializeAsync<T>(stream, cancellationToken).ConfigureAwait(false);

@@ -9,6 +9,8 @@ public sealed class NamingTests : IAsyncLifetime
     private Libp2pHost _server = null!;
     private Libp2pHost _client = null!;
 
+    public NamingTests() => Assert.SkipWhen(OperatingSystem.IsWindows(), "Windows asks DNS servers only on port 53.");
+
     public async ValueTask InitializeAsync()
     {
         _server = await TestHost.StartAsync();
