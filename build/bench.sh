@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Measures, and prints tables and (but for 'frames') one JSON object as the last line. All sides of a comparison run in alternating rounds of one run.
+# Measures, and prints tables and one JSON object as the last line. All sides of a comparison run in alternating rounds of one run.
 #   build/bench.sh [storage] [--quick] [--parts NAME...] [--picture docs/images/storage.svg] [--json FILE]
 #                                                         a durable write of 256 bytes at 1, 16, 64 and 256 callers: Orleans' grain storage on this library, on Redis
 #                                                         (appendfsync always) and on PostgreSQL; ApplyAsync beside a put into a three-member etcd; also reads,
@@ -22,8 +22,7 @@
 #     ... --sides batched single redis redis3             only these sides. The first is compared with the others
 #     ... --states seats bytes [--seats N]                only these states: 2,000 seats in a dictionary, and 256 bytes
 #     ... [--callers N...] [--rounds N] [--seconds N] [--warm-up-seconds N]
-#   build/bench.sh shards [--quick] [--json FILE]         the same grain storage write on a set of 16 shards beside one group, on the same three silos
-#   build/bench.sh kommander [--quick] [--json FILE]      16 Raft groups without Orleans beside 16 partitions of Kommander (NuGet): proposals of 256 bytes, and the start
+#   build/bench.sh storage --shards 16                    the same grain storage write on a set of 16 shards beside one group, on the same three silos
 #   build/bench.sh day [--rounds N] [--json FILE]         the failed and the slow calls of a shop, and the warnings of its silos, while they are deployed, crash or
 #                                                         vanish; beside Redis with Orleans' directory and with a Redis directory. About 30 minutes
 #     ... --events FirstMinute Steady Deploy SlowStop Crash Outage Vanish Pause NewDisk Cold [--repeat N]
@@ -31,13 +30,9 @@
 #     ... [--stored N] [--active N] [--reminders N] [--rate N]
 #   build/bench.sh day --ready-to-run ...                 the same, with a shop that is compiled in advance. All silos inherit variables such as DOTNET_TieredPGO
 #   build/bench.sh against COMMIT day ...                 the same, but only with the library of that commit
-#   build/bench.sh clustering ...                         day, with other defaults: a cold start, a rolling restart and a kill, beside clustering on PostgreSQL
 #   build/bench.sh recovery [--megabytes N]               a silo that loses its disk gets a state of 500 MB back, and the writes meanwhile
 #     ... --missed-megabytes N --heap-megabytes N         also counts the snapshots after an absence; limits the heap of the silos
 #     ... --round-trip-ms 80                              a standby behind a link that delays packets, beside plain TCP (needs Linux and root)
-#   build/bench.sh restart [--entries N]                  the start of a member with a million log entries behind it
-#   build/bench.sh start [--rounds N]                     the first answer of a single silo, from the start of its process, beside plain Orleans
-#   build/bench.sh state-sizes                            a small operation on states of 1 KiB, 64 KiB and 1 MiB
 #   build/bench.sh json                                   the decoding of an order as JSON, with each kind of correction, beside plain Orleans
 #   build/bench.sh checks                                 the encoding of an order with its check, if its class is proven and if it is compared
 #   build/bench.sh growth [SIZES...] [--states N...] [--only collections|states]
@@ -51,25 +46,11 @@
 #     ... --parts Data Queue Start Writes Conversion      only these parts
 #   build/bench.sh against COMMIT jobs ...                the same, with the silos and the tool of both commits in turn
 #   build/bench.sh feeds [--states N] [--rounds N]        the processor time of a write with and without a feed, and how soon a reader gets a change. 2 minutes
-#   build/bench.sh churn [--cycles N...] [--callers N]    what a silo keeps after 10,000 and 100,000 cycles of short-lived grains with all kinds of data: records,
-#                                                         the size of a backup, the heap, and the time of reads
-#   build/bench.sh transports [--quick] [--json FILE] [--bytes N]
-#                                                         the libp2p host beside sockets, SslStream and (with Node) js-libp2p; with --bytes also one transfer of
-#                                                         N bytes and the memory of both processes meanwhile
-#   build/bench.sh frames [--quick]                       a Noise frame, a Yamux frame, a round trip and the commit of a log entry, by BenchmarkDotNet
-#   build/bench.sh reads [--rounds N] [--calls N] [--json FILE]
-#                                                         a linearizable, a lease and a stale read of a replicated grain beside a call of an ordinary grain, on the
-#                                                         same silo and on another, and of a stateless worker
-#   build/bench.sh calls [--rounds N] [--seconds N] [--json FILE]
-#                                                         a grain call to another silo over libp2p, beside Orleans' plain TCP and Orleans' TLS, at 1, 16 and 128 callers
-#   build/bench.sh leases [--rounds N] [--calls N]        a call of a grain of the Raft directory with the activation lease, beside one without it
 #   build/bench.sh storage --directory                    calls and new grains with the Raft directory for all grains, beside Orleans' default directory
 #   build/bench.sh directory [--grains N...] [--rounds N] a silo with 20,000 and 200,000 active grains: its stop, and the cleanup after its loss
 #     ... --only-kills                                    only the cleanup
 #   build/bench.sh streams [--events N] [--rounds N]      published events a second, until their delivery, beside Orleans' memory streams
 #   build/bench.sh streams --idle 100000 [--rounds N]     the processor time of an event beside that many idle streams, and beside 1,000
-#   build/bench.sh dashboard [--rounds N]                 the processor time that open pages of the dashboard cost three silos
-#   build/bench.sh write-cost [--callers N...]            what a write of a grain's state costs three silos: thread-pool items, allocations, processor time, log entries
 #   build/bench.sh overload [--impatient] [--one-process] 30,000 callers on silos with the heap of a small container, beside their peak rate
 #     ... --batched                                       all of them book seats of one batched state
 #   build/bench.sh groups [--shards N...]                 what idle shards cost three silos: start, processor time, memory
@@ -87,7 +68,7 @@ root="$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)"
 project="$root/tests/Orleans.Replication.Benchmarks"
 command=storage
 case "${1:-}" in
-  storage | hot | against | shards | kommander | day | clustering | recovery | restart | start | state-sizes | growth | indexes | jobs | feeds | churn | reads | calls | leases | directory | streams | dashboard | write-cost | overload | groups | data | sql | points | transports | frames | json | checks) command="$1"; shift ;;
+  storage | hot | against | day | recovery | growth | indexes | jobs | feeds | directory | streams | overload | groups | data | sql | points | json | checks) command="$1"; shift ;;
 esac
 
 # use_shop FOLDER [--ready-to-run]: builds the application of 'day'.
@@ -119,8 +100,8 @@ copy_application() {
 arguments=()
 case "$command" in
   # The data lies beside the code and not in /tmp, which may be a memory disk: a write has to pay for its flush.
-  storage | hot | recovery | restart | start | state-sizes | growth | indexes | feeds | churn | reads | calls | leases | directory | streams | dashboard | write-cost | overload | groups | data | sql | points) arguments=(--work "$root/artifacts/$command") ;;
-  day | clustering)
+  storage | hot | recovery | growth | indexes | feeds | directory | streams | overload | groups | data | sql | points) arguments=(--work "$root/artifacts/$command") ;;
+  day)
     use_shop "$project/Shop" "${1:-}"
     [ "${1:-}" != --ready-to-run ] || shift
     ;;
@@ -128,7 +109,6 @@ case "$command" in
     arguments=(--work "$root/artifacts/jobs")
     add_archive "$project/Archive"
     ;;
-  shards) arguments=(--work "$root/artifacts/shards" --callers 16 64 256 --shards 16) command=storage ;;
   against)
     commit="$(git -C "$root" rev-parse --verify --short "${1:?usage: build/bench.sh against COMMIT}^{commit}")"
     shift
@@ -156,17 +136,6 @@ case "$command" in
       arguments=(--work "$root/artifacts/against" --against "$other/bin/Release/net11.0/Orleans.Replication.Benchmarks.dll")
       command=storage
       case "${1:-}" in data | indexes) command="$1"; shift ;; esac
-    fi
-    ;;
-  kommander)
-    dotnet build "$project/Kommander" -c Release -v q --nologo >&2
-    arguments=(--work "$root/artifacts/kommander" --callers 16 64 256 --kommander "$project/Kommander/bin/Release/net11.0/Orleans.Replication.Benchmarks.Kommander.dll")
-    command=storage
-    ;;
-  transports)
-    peer="$root/tests/Libraries/Orleans.Replication.Libp2p.Tests/Interop/js"
-    if command -v npm > /dev/null && [ ! -d "$peer/node_modules" ]; then
-      npm ci --ignore-scripts --no-audit --no-fund --prefix "$peer" >&2
     fi
     ;;
 esac

@@ -28,25 +28,16 @@ internal sealed class DayCommand : Command
     private readonly Option<string?> _postgres = new("--postgres-programs") { Description = "Where PostgreSQL's initdb and postgres are." };
     private readonly WorkOption _work = new();
 
-    private DayCommand(string name, string description, Side[] sides, DayEvent[] events, int stored, int rounds)
-        : base(name, description)
+    public DayCommand() : base("day", "Counts the failed and the slow calls in the events of a working day, beside Redis.")
     {
-        _sides.DefaultValueFactory = _ => sides;
-        _events.DefaultValueFactory = _ => events;
-        _stored.DefaultValueFactory = _ => stored;
-        _rounds.DefaultValueFactory = _ => rounds;
+        _sides.DefaultValueFactory = _ => [Side.Raft, Side.Redis, Side.RedisDirectory];
+        _events.DefaultValueFactory = _ => Enum.GetValues<DayEvent>();
+        _stored.DefaultValueFactory = _ => 60_000;
+        _rounds.DefaultValueFactory = _ => 1;
         foreach (var option in (Option[])[_sides, _events, _rounds, _repeat, _stored, _active, _reminders, _rate, _shop, _json, _postgres, _work])
             Options.Add(option);
         SetAction(RunAsync);
     }
-
-    public static DayCommand Day() => new(
-        "day", "Counts the failed and the slow calls in the events of a working day, beside Redis.",
-        [Side.Raft, Side.Redis, Side.RedisDirectory], Enum.GetValues<DayEvent>(), stored: 60_000, rounds: 1);
-
-    public static DayCommand Clustering() => new(
-        "clustering", "The same as 'day', with the defaults for a comparison with clustering on PostgreSQL.",
-        [Side.RaftDefault, Side.Postgres], [DayEvent.Cold, DayEvent.Deploy, DayEvent.Crash], stored: 120, rounds: 3);
 
     private static void WriteTable(List<EventResult> results)
     {

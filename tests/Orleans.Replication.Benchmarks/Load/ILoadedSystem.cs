@@ -1,6 +1,6 @@
 namespace Orleans.Replication.Benchmarks.Load;
 
-/// <summary>A running system and the generator of its load: <see cref="ClosedLoop"/> in this process, or <see cref="LoadedProcess"/>.</summary>
+/// <summary>A running system and the generator of its load, such as a <see cref="ClosedLoop"/>.</summary>
 internal interface ILoadedSystem
 {
     /// <summary>The name in tables and JSON.</summary>

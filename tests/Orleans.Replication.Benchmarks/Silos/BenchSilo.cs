@@ -1,6 +1,4 @@
 using System.Net;
-using System.Security.Cryptography;
-using System.Security.Cryptography.X509Certificates;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
@@ -28,19 +26,6 @@ internal enum SiloStore
     PostgreSql,
 }
 
-/// <summary>What carries Orleans' own connections.</summary>
-internal enum SiloTransport
-{
-    /// <summary>TCP, not encrypted.</summary>
-    Tcp,
-
-    /// <summary>TCP with TLS: Microsoft.Orleans.Connections.Security.</summary>
-    Tls,
-
-    /// <summary>The libp2p host of the replicas.</summary>
-    Libp2p,
-}
-
 /// <summary>One of the silos of a measurement, on loopback, with a folder of its own. Everything that is not named here has its defaults.</summary>
 /// <param name="Folder">Its data.</param>
 /// <param name="SiloPort">The port for other silos.</param>
@@ -49,9 +34,6 @@ internal enum SiloTransport
 /// <param name="Servers">The addresses of all members of the Raft group, or the connection string of the database.</param>
 internal sealed record BenchSilo(string Folder, int SiloPort, int GatewayPort, SiloStore Store, IReadOnlyList<string> Servers)
 {
-    /// <summary>What carries Orleans' own connections.</summary>
-    public SiloTransport Transport { get; init; }
-
     /// <summary>The cluster id of all measurements. Each has its own ports and its own store.</summary>
     public const string Cluster = "bench";
 
@@ -76,9 +58,6 @@ internal sealed record BenchSilo(string Folder, int SiloPort, int GatewayPort, S
     /// <summary>True to use the Raft directory for all grains.</summary>
     public bool HasRaftDirectory { get; init; }
 
-    /// <summary>True for the grains of the recipes, instead of those of the sample.</summary>
-    public bool HasRecipes { get; init; }
-
     /// <summary>Another build of this program that runs the silo; null for this one.</summary>
     public string? Program { get; init; }
 
@@ -98,15 +77,6 @@ internal sealed record BenchSilo(string Folder, int SiloPort, int GatewayPort, S
         return [.. folders.Select((path, i) => new BenchSilo(path, ports[i], ports[count + i], store, servers))];
     }
 
-    /// <summary>
-    /// The recipes and the sample both have the grain type <c>counter</c>, so a silo can have only one of them.
-    /// </summary>
-    public static void ChooseGrains(ISiloBuilder silo, bool hasRecipes = false)
-    {
-        var other = (hasRecipes ? typeof(KeyValue.Grains.ICounterGrain) : typeof(Recipes.ICounterGrain)).Assembly;
-        silo.Configure<GrainTypeOptions>(types => types.Classes.RemoveWhere(type => type.Assembly == other));
-    }
-
     /// <summary>The silo, not started yet.</summary>
     /// <param name="configure">Adds more to it.</param>
     public IHost Build(Action<ISiloBuilder>? configure = null)
@@ -118,28 +88,10 @@ internal sealed record BenchSilo(string Folder, int SiloPort, int GatewayPort, S
         {
             silo.Configure<ClusterOptions>(cluster => (cluster.ClusterId, cluster.ServiceId) = (Cluster, Cluster));
             silo.ConfigureEndpoints(IPAddress.Loopback, SiloPort, GatewayPort);
-            ChooseGrains(silo, HasRecipes);
             AddStore(silo);
             configure?.Invoke(silo);
-            if (Transport == SiloTransport.Libp2p)
-                silo.UseLibp2pTransport();
-            else if (Transport == SiloTransport.Tls)
-                UseTls(silo);
         });
         return builder.Build();
-    }
-
-    /// <summary>Uses a new certificate, and trusts every other one: a measurement needs the work of TLS, not its protection.</summary>
-    private static void UseTls(ISiloBuilder silo)
-    {
-        const string name = "silo";
-        using var key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
-        var certificate = new CertificateRequest($"CN={name}", key, HashAlgorithmName.SHA256).CreateSelfSigned(DateTimeOffset.UtcNow.AddDays(-1), DateTimeOffset.UtcNow.AddDays(1));
-        silo.UseTls(certificate, tls =>
-        {
-            tls.AllowAnyRemoteCertificate();
-            tls.OnAuthenticateAsClient = (_, client) => client.TargetHost = name;
-        });
     }
 
     private void AddStore(ISiloBuilder silo)

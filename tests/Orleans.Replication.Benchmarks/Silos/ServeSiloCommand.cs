@@ -23,7 +23,6 @@ internal sealed class ServeSiloCommand : Command
     private readonly Option<int> _silo = new("--silo-port") { Required = true };
     private readonly Option<int> _gateway = new("--gateway-port") { Required = true };
     private readonly Option<SiloStore> _store = new("--store") { Required = true };
-    private readonly Option<SiloTransport> _transport = new("--transport");
     private readonly Option<int> _shards = new("--shards");
     private readonly Option<bool> _directory = new("--raft-directory");
     private readonly Option<string[]> _settings = new("--setting");
@@ -32,7 +31,7 @@ internal sealed class ServeSiloCommand : Command
     public ServeSiloCommand() : base("serve-silo", "One silo of a measurement.")
     {
         Hidden = true;
-        foreach (var option in (Option[])[_data, _silo, _gateway, _store, _transport, _shards, _directory, _settings, _servers])
+        foreach (var option in (Option[])[_data, _silo, _gateway, _store, _shards, _directory, _settings, _servers])
             Options.Add(option);
         SetAction(RunAsync);
     }
@@ -41,7 +40,7 @@ internal sealed class ServeSiloCommand : Command
     public static IEnumerable<string> ArgumentsFor(BenchSilo silo) =>
     [
         "serve-silo", "--data", silo.Folder, "--silo-port", $"{silo.SiloPort}", "--gateway-port", $"{silo.GatewayPort}", "--store", $"{silo.Store}",
-        "--transport", $"{silo.Transport}", "--shards", $"{silo.Shards}", "--servers", .. silo.Servers,
+        "--shards", $"{silo.Shards}", "--servers", .. silo.Servers,
         .. silo.Settings.SelectMany(setting => (string[])["--setting", setting]),
         .. silo.HasRaftDirectory ? (string[])["--raft-directory"] : [],
     ];
@@ -55,7 +54,6 @@ internal sealed class ServeSiloCommand : Command
             arguments.GetValue(_store),
             arguments.GetRequiredValue(_servers))
         {
-            Transport = arguments.GetValue(_transport),
             Shards = arguments.GetValue(_shards),
             HasRaftDirectory = arguments.GetValue(_directory),
             Settings = arguments.GetValue(_settings) ?? [],

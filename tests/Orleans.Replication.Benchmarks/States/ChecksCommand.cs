@@ -2,7 +2,6 @@ using System.CommandLine;
 using System.Text.Json;
 using Microsoft.Extensions.Hosting;
 using Orleans.Replication.Benchmarks.Load;
-using Orleans.Replication.Benchmarks.Silos;
 using Orleans.Replication.Benchmarks.Storage;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Serialization.Values;
@@ -18,11 +17,11 @@ internal sealed class ChecksCommand : Command
 
     private static void Run(ParseResult arguments)
     {
-        using var host = Host.CreateEmptyApplicationBuilder(null).UseOrleans(silo => BenchSilo.ChooseGrains(silo
+        using var host = Host.CreateEmptyApplicationBuilder(null).UseOrleans(silo => silo
             .UseLocalhostClustering()
             .AddRaftReplication(options => options.DataDirectory = Path.GetTempPath())
             .AddRaftGrainStorage("json")
-            .AddRaftGrainStorage("binary", options => options.UseBinarySerializer = true))).Build();
+            .AddRaftGrainStorage("binary", options => options.UseBinarySerializer = true)).Build();
         var orders = (
             from format in (string[])["json", "binary"]
             from lines in (int[])[20, 300]

@@ -4,7 +4,6 @@ using System.Text.Json;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Orleans.Replication.Benchmarks.Load;
-using Orleans.Replication.Benchmarks.Silos;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Serialization.Values;
 using Orleans.Storage;
@@ -22,10 +21,10 @@ internal sealed class JsonCommand : Command
 
     private static void Run(ParseResult arguments)
     {
-        using var host = Host.CreateEmptyApplicationBuilder(null).UseOrleans(silo => BenchSilo.ChooseGrains(silo
+        using var host = Host.CreateEmptyApplicationBuilder(null).UseOrleans(silo => silo
             .UseLocalhostClustering()
             .AddRaftReplication(options => options.DataDirectory = Path.GetTempPath())
-            .AddRaftGrainStorage("json"))).Build();
+            .AddRaftGrainStorage("json")).Build();
         var ours = ProviderValues.Of(host.Services, DataNames.Storage, "json");
         var plain = host.Services.GetRequiredService<IGrainStorageSerializer>();
         var ratios = new

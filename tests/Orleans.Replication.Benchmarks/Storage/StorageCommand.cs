@@ -6,8 +6,8 @@ namespace Orleans.Replication.Benchmarks.Storage;
 
 /// <summary>
 /// <c>storage</c>: a write of Orleans' grain storage on this library, on Redis and on PostgreSQL; and an operation on a replicated grain beside a put into etcd. It prints a table and,
-/// as the last line, one JSON object. With <c>--settings</c> it compares runtime settings of the silos instead of systems, with
-/// <c>--shards</c> a shard set with one group, and with <c>--kommander</c> the Raft groups below with those of Kommander.
+/// as the last line, one JSON object. With <c>--settings</c> it compares runtime settings of the silos instead of systems, and with
+/// <c>--shards</c> a shard set with one group.
 /// </summary>
 internal sealed class StorageCommand : Command
 {
@@ -32,7 +32,6 @@ internal sealed class StorageCommand : Command
     private readonly Option<bool> _ordinary = new("--ordinary") { Description = "New and active grains with the Raft directory." };
     private readonly Option<double?> _warmUp = new("--warm-up-seconds") { Description = "The longest warm-up of a measurement." };
     private readonly Option<int> _shards = new("--shards") { Description = "Compares a set of this many shards with one group on the same silos, instead of other systems." };
-    private readonly Option<FileInfo?> _kommander = new("--kommander") { Description = "Compares Raft groups without Orleans with those of Kommander. The value is the program of the folder Kommander." };
     private readonly Option<string[]> _parts = new("--parts")
     {
         Description = "What to measure besides the small write on this library and on one Redis.",
@@ -55,7 +54,7 @@ internal sealed class StorageCommand : Command
 
     public StorageCommand() : base("storage", "Measures durable writes beside Redis, PostgreSQL and etcd.")
     {
-        Option[] options = [_quick, _callers, _rounds, _seconds, _settings, _against, _shards, _kommander, _parts, _json, _picture, _work];
+        Option[] options = [_quick, _callers, _rounds, _seconds, _settings, _against, _shards, _parts, _json, _picture, _work];
         _parts.AcceptOnlyFromAmong([.. StorageSystems.Parts, "none"]);
         foreach (var option in options.Append(_states).Append(_hotGrain).Append(_directory).Concat([_ordinary, _warmUp]).Concat(_delays.Values))
             Options.Add(option);
@@ -85,7 +84,6 @@ internal sealed class StorageCommand : Command
                 ? await systems.CompareManyStatesAsync(states, arguments.GetValue(_against)?.FullName, cancellationToken)
             : arguments.GetValue(_against) is { } other ? await systems.CompareBuildsAsync(other.FullName, isWanted, cancellationToken)
             : arguments.GetValue(_shards) is > 0 and var shards ? await systems.CompareShardsAsync(shards, cancellationToken)
-            : arguments.GetValue(_kommander) is { } program ? await systems.CompareKommanderAsync(program.FullName, cancellationToken)
             : await systems.CompareSystemsAsync(isWanted, cancellationToken);
 
         var measurements = await new StorageRounds(plan, comparisons, work.FullName, Console.Error).RunAsync(cancellationToken);

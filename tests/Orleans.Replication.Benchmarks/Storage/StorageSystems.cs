@@ -259,42 +259,6 @@ internal sealed class StorageSystems(string folder, LoadSettings load, Delays de
         return [Compare(Write, [silos.Target<IShardedGrain>($"{shards} shards", load.Keys), silos.Target<IStoredGrain>("one group", load.Keys)])];
     }
 
-    /// <summary>The Raft groups of this library, without Orleans, beside Kommander: three nodes with 16 groups each, in a process for each library.</summary>
-    /// <param name="program">The program of the folder Kommander.</param>
-    /// <param name="cancellationToken">Ends the wait.</param>
-    public async Task<IReadOnlyList<StorageComparison>> CompareKommanderAsync(string program, CancellationToken cancellationToken)
-    {
-        const int Partitions = 16;
-        const int Starts = 3;
-        (string Name, Func<string, IEnumerable<string>> Arguments)[] libraries =
-        [
-            ("Orleans.Replication.Raft", data => [AnsweringProcess.ThisProgram, "serve-partitions", data, $"{Partitions}"]),
-            ("Kommander", data => [program, data, $"{Partitions}", .. FreePorts.Take(3).Select(port => $"{port}")]),
-        ];
-        var starts = libraries.Select(_ => new List<double>()).ToArray();
-        for (var start = 0; start < Starts; start++)
-        {
-            for (var i = 0; i < libraries.Length; i++)
-            {
-                await using var process = Start(i, $"start{start}");
-                starts[i].Add(await process.WaitUntilReadyAsync(cancellationToken));
-            }
-        }
-
-        for (var i = 0; i < libraries.Length; i++)
-            await progress.WriteLineAsync($"{libraries[i].Name}: {starts[i].Median():F2} s from the start until all groups have a leader, median of {Starts}");
-        var systems = libraries.Select((_, i) => Keep(Start(i, "load"))).ToList();
-        foreach (var system in systems)
-            await system.WaitUntilReadyAsync(cancellationToken);
-        return [new("proposal", systems)];
-
-        LoadedProcess Start(int library, string purpose)
-        {
-            var data = Directory.CreateDirectory(Path.Combine(folder, $"{libraries[library].Name}-{purpose}")).FullName;
-            return new LoadedProcess(libraries[library].Name, libraries[library].Arguments(data), $"{data}.log");
-        }
-    }
-
     public async ValueTask DisposeAsync()
     {
         while (_running.TryPop(out var system))
