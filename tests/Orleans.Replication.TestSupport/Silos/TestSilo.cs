@@ -1,8 +1,6 @@
 using System.Net;
-using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
-using Microsoft.Extensions.Logging;
 using Orleans.Configuration;
 using Orleans.Hosting;
 using Orleans.Replication.Model;
@@ -91,12 +89,6 @@ internal sealed class TestSilo : IAsyncDisposable
         await _host.DisposeInTimeAsync();
     }
 
-    private static TestSilo Build(Action<ISiloBuilder> configure, (string Key, string Value)[] settings)
-    {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.Configuration.AddInMemoryCollection(settings.Select(s => KeyValuePair.Create(s.Key, (string?)s.Value)));
-        builder.Logging.SetMinimumLevel(LogLevel.Information).AddProvider(TestLog.Instance);
-        builder.UseOrleans(silo => configure(silo.UseSmallCaches().FoundFreely()));
-        return new TestSilo(builder.Build());
-    }
+    private static TestSilo Build(Action<ISiloBuilder> configure, (string Key, string Value)[] settings) =>
+        new(TestHosts.Silo(silo => configure(silo.UseSmallCaches().FoundFreely()), settings));
 }

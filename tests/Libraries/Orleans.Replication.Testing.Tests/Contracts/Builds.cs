@@ -6,6 +6,7 @@ using Orleans.Replication.Serialization.Contracts;
 using Orleans.Replication.Serialization.Kept;
 using Orleans.Replication.Serialization.TypeNames;
 using Orleans.Replication.Serialization.Values;
+using Orleans.Replication.TestSupport;
 using Orleans.Serialization.Configuration;
 
 namespace Orleans.Replication.Testing.Tests.Contracts;
@@ -21,11 +22,11 @@ public sealed class Builds : IDisposable
 
     private static readonly StateAddress Address = new("player", "state", "storage/Default");
 
-    private readonly IHost _host = Host.CreateEmptyApplicationBuilder(null).UseOrleans(silo => silo
+    private readonly IHost _host = TestHosts.Silo(silo => silo
         .AddRaftReplication()
         .UseRaftClustering()
         .AddRaftGrainStorage(Binary, options => options.UseBinarySerializer = true)
-        .AddRaftGrainStorage(Json)).Build();
+        .AddRaftGrainStorage(Json));
 
     public IServiceProvider Services => _host.Services;
 

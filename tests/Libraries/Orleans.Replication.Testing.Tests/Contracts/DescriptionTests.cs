@@ -124,7 +124,7 @@ public sealed class DescriptionTests(Builds builds) : IClassFixture<Builds>, IDi
     {
         var ports = FreePorts.Take(2);
         IHost host = null!;
-        host = Host.CreateEmptyApplicationBuilder(null).UseOrleans(silo =>
+        host = TestHosts.Silo(silo =>
         {
             silo.UseLocalhostClustering(ports[0], ports[1]).FoundFreely();
             silo.AddRaftReplication(options => options.DataDirectory = _folder.FullName);
@@ -140,7 +140,7 @@ public sealed class DescriptionTests(Builds builds) : IClassFixture<Builds>, IDi
                 types.Classes.Add(typeof(TGrain));
             });
             configure?.Invoke(silo);
-        }).Build();
+        });
         await host.StartAsync();
         return host;
     }

@@ -6,6 +6,7 @@ using Microsoft.Extensions.Hosting;
 using Newtonsoft.Json;
 using Orleans.Replication.Serialization.TypeNames;
 using Orleans.Replication.Serialization.Values;
+using Orleans.Replication.TestSupport;
 
 namespace Orleans.Replication.Testing.Tests.Contracts;
 
@@ -16,11 +17,11 @@ public sealed class FormerNameTests : IDisposable
 
     private static readonly (string, string) OtherAssembly = (", Orleans.Replication.Testing.Tests", ", Shop");
 
-    private readonly IHost _host = Host.CreateEmptyApplicationBuilder(null).UseOrleans(silo => silo
+    private readonly IHost _host = TestHosts.Silo(silo => silo
         .AddRaftReplication()
         .UseRaftClustering()
         .AddRaftGrainStorage(Builds.Json)
-        .AddRaftFormerTypeName(Here + nameof(Coin), typeof(Token))).Build();
+        .AddRaftFormerTypeName(Here + nameof(Coin), typeof(Token)));
 
     public enum Unit
     {

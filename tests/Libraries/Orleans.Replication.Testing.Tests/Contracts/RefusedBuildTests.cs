@@ -1,5 +1,4 @@
 using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Hosting;
 using Orleans.Configuration;
 using Orleans.Replication.Testing.Silos;
 using Orleans.Replication.TestSupport;
@@ -46,7 +45,7 @@ public sealed class RefusedBuildTests : IDisposable
     private async Task RunAsync<TGrain>(bool refuses, Func<IGrainFactory, Task> use)
     {
         var ports = FreePorts.Take(2);
-        using var host = Host.CreateEmptyApplicationBuilder(null).UseOrleans(silo => silo
+        using var host = TestHosts.Silo(silo => silo
             .UseLocalhostClustering(ports[0], ports[1])
             .FoundFreely()
             .AddRaftReplication(options =>
@@ -59,7 +58,7 @@ public sealed class RefusedBuildTests : IDisposable
             {
                 types.Classes.RemoveWhere(type => type.Assembly == typeof(TGrain).Assembly);
                 types.Classes.Add(typeof(TGrain));
-            })).Build();
+            }));
         await host.StartAsync();
         try
         {

@@ -154,12 +154,7 @@ public sealed class OverloadTests
         }
     }
 
-    private static IHost Build(Action<ISiloBuilder> configure)
-    {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.UseOrleans(silo => configure(silo.UseSmallCaches().FoundFreely()));
-        return builder.Build();
-    }
+    private static IHost Build(Action<ISiloBuilder> configure) => TestHosts.Silo(silo => configure(silo.UseSmallCaches().FoundFreely()));
 
     private static TOptions Get<TOptions>(IServiceProvider services, string name = "") =>
         services.GetRequiredService<IOptionsMonitor<TOptions>>().Get(name);

@@ -9,12 +9,7 @@ namespace Orleans.Replication.Tests.Groups;
 /// <summary>The services of a silo that is never started, for providers without a silo around them: what Orleans itself serializes needs them.</summary>
 internal static class SiloServices
 {
-    private static readonly Lazy<IHost> Silo = new(() =>
-    {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.UseOrleans(silo => silo.UseLocalhostClustering());
-        return builder.Build();
-    });
+    private static readonly Lazy<IHost> Silo = new(() => TestHosts.Silo(silo => silo.UseLocalhostClustering()));
 
     /// <summary>All of them.</summary>
     public static IServiceProvider Provider => Silo.Value.Services;

@@ -1,5 +1,4 @@
 using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Hosting;
 using Orleans.Configuration;
 using Orleans.Hosting;
 using Orleans.Providers;
@@ -52,8 +51,7 @@ public sealed class ClaimSourceTests
 
     private static IReadOnlyList<CatalogEntry> Read()
     {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.UseOrleans(silo => silo
+        using var host = TestHosts.Silo(silo => silo
             .Configure<ClusterOptions>(cluster => cluster.ServiceId = "shop")
             .Configure<GrainTypeOptions>(types => types.Classes.Add(typeof(PlainGrain)))
             .AddRaftReplication(options => (options.Groups, options.Shards["orders"]) = (["a"], new() { Count = 4 }))
@@ -66,7 +64,6 @@ public sealed class ClaimSourceTests
             .AddRaftTransactionalStateStorageAsDefault(options => options.Group = "a")
             .AddRaftStreams("changes", options => options.Group = "a")
             .AddRaftGrainDirectory("raft", options => options.Group = "a"));
-        using var host = builder.Build();
         return host.Services.GetRequiredService<IClaimSource>().Own;
     }
 

@@ -1,6 +1,5 @@
 using System.Globalization;
 using System.Reflection;
-using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Options;
@@ -291,15 +290,6 @@ public sealed class RaftReplicationOptionsTests
 
     private static RaftReplicationOptions Options(IHost host) => host.Services.GetRequiredService<IOptions<RaftReplicationOptions>>().Value;
 
-    private static IHost Build(Action<ISiloBuilder> configure, params (string Key, string Value)[] settings)
-    {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.Configuration.AddInMemoryCollection(settings.Select(s => KeyValuePair.Create(s.Key, (string?)s.Value)));
-        builder.UseOrleans(silo =>
-        {
-            silo.UseLocalhostClustering();
-            configure(silo);
-        });
-        return builder.Build();
-    }
+    private static IHost Build(Action<ISiloBuilder> configure, params (string Key, string Value)[] settings) =>
+        TestHosts.Silo(silo => configure(silo.UseLocalhostClustering()), settings);
 }

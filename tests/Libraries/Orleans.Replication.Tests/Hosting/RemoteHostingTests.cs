@@ -1,4 +1,3 @@
-using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Options;
@@ -100,11 +99,6 @@ public sealed class RemoteHostingTests
             validator.ValidateConfiguration();
     }
 
-    private static IHost Build(Action<ISiloBuilder> configure, (string Key, string Value)[] settings)
-    {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.Configuration.AddInMemoryCollection(settings.Select(s => KeyValuePair.Create(s.Key, (string?)s.Value)));
-        builder.UseOrleans(silo => configure(silo.FoundFreely()));
-        return builder.Build();
-    }
+    private static IHost Build(Action<ISiloBuilder> configure, (string Key, string Value)[] settings) =>
+        TestHosts.Silo(silo => configure(silo.FoundFreely()), settings);
 }

@@ -92,10 +92,5 @@ public sealed class ProviderGroupValidatorTests
         validators.ForEach(validator => validator.ValidateConfiguration());
     }
 
-    private static IHost Build(Action<ISiloBuilder> configure)
-    {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.UseOrleans(silo => configure(silo.UseLocalhostClustering()));
-        return builder.Build();
-    }
+    private static IHost Build(Action<ISiloBuilder> configure) => TestHosts.Silo(silo => configure(silo.UseLocalhostClustering()));
 }

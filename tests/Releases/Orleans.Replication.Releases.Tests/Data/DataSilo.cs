@@ -148,11 +148,9 @@ internal sealed class DataSilo(int shards) : IAsyncDisposable
     /// <summary>Starts a client, which has no settings for the shards.</summary>
     public async Task<IHost> ConnectAsync()
     {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.UseOrleansClient(client => client.UseLocalhostClustering(_ports[2], Service, Service)
+        var host = TestHosts.Client(client => client.UseLocalhostClustering(_ports[2], Service, Service)
             .AddRaftReplication(options =>
             (options.Seeds, options.AccessToken) = ([$"127.0.0.1:{_ports[0]}"], "access-" + Token)));
-        var host = builder.Build();
         await host.StartAsync();
         return host;
     }

@@ -92,13 +92,11 @@ internal sealed class CatalogSilos : IAsyncDisposable
     /// <summary>Returns a group of a new client.</summary>
     public async Task<IReplicationGroup> ConnectAsync(string group = ReplicationGroups.Default, string service = "dev")
     {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.UseOrleansClient(client => client
+        _clients.Add(TestHosts.Client(client => client
             .UseLocalhostClustering(Cluster.GatewayPort(0), service)
             .Configure<ClusterOptions>(cluster => cluster.ClusterId = ClusterOptions.DefaultClusterId)
             .Configure<RaftReplicationOptions>(options => options.StrictGrains = false) // It also writes names that no class declares.
-            .AddRaftReplication(Connect));
-        _clients.Add(builder.Build());
+            .AddRaftReplication(Connect)));
         await _clients[^1].StartInTimeAsync();
         return _clients[^1].Services.GetRequiredKeyedService<IReplicationGroup>(group);
     }

@@ -1,4 +1,3 @@
-using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Options;
@@ -92,18 +91,9 @@ public sealed class RaftAccessOptionsTests
             validator.ValidateConfiguration();
     }
 
-    private static IHost BuildClient(Action<IClientBuilder> configure, params (string Key, string Value)[] settings)
-    {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.Configuration.AddInMemoryCollection(settings.Select(s => KeyValuePair.Create(s.Key, (string?)s.Value)));
-        builder.UseOrleansClient(client => configure(client.UseLocalhostClustering()));
-        return builder.Build();
-    }
+    private static IHost BuildClient(Action<IClientBuilder> configure, params (string Key, string Value)[] settings) =>
+        TestHosts.Client(client => configure(client.UseLocalhostClustering()), settings);
 
-    private static IHost BuildSilo(Action<ISiloBuilder> configure)
-    {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.UseOrleans(silo => configure(silo.UseLocalhostClustering().FoundFreely()));
-        return builder.Build();
-    }
+    private static IHost BuildSilo(Action<ISiloBuilder> configure) =>
+        TestHosts.Silo(silo => configure(silo.UseLocalhostClustering().FoundFreely()));
 }

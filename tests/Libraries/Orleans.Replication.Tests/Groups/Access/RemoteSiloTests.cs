@@ -105,29 +105,24 @@ public sealed class RemoteSiloTests : IAsyncLifetime
         Assert.Equal(6, (await here.Read(ReadConsistency.Linearizable)).Value.Total);
     }
 
-    private IHost Create(int index, int siloPort, int gatewayPort, IPEndPoint primary, string[] peers)
+    private IHost Create(int index, int siloPort, int gatewayPort, IPEndPoint primary, string[] peers) => TestHosts.Silo(silo =>
     {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.UseOrleans(silo =>
+        silo.UseDevelopmentClustering(primary)
+            .Configure<ClusterOptions>(cluster => (cluster.ClusterId, cluster.ServiceId) = ("test", "test"))
+            .ConfigureEndpoints(IPAddress.Loopback, siloPort, gatewayPort);
+        if (index < Replicas)
         {
-            silo.UseDevelopmentClustering(primary)
-                .Configure<ClusterOptions>(cluster => (cluster.ClusterId, cluster.ServiceId) = ("test", "test"))
-                .ConfigureEndpoints(IPAddress.Loopback, siloPort, gatewayPort);
-            if (index < Replicas)
+            silo.AddRaftReplication(options =>
             {
-                silo.AddRaftReplication(options =>
-                {
-                    options.DataDirectory = _folder.Sub($"silo{index}");
-                    options.AccessToken = Token;
-                    foreach (var peer in peers)
-                        options.Peers.Add(peer);
-                });
-            }
-            else
-            {
-                silo.UseRemoteRaftReplication(options => (options.Seeds, options.AccessToken) = ([peers[1]], Token));
-            }
-        });
-        return builder.Build();
-    }
+                options.DataDirectory = _folder.Sub($"silo{index}");
+                options.AccessToken = Token;
+                foreach (var peer in peers)
+                    options.Peers.Add(peer);
+            });
+        }
+        else
+        {
+            silo.UseRemoteRaftReplication(options => (options.Seeds, options.AccessToken) = ([peers[1]], Token));
+        }
+    });
 }

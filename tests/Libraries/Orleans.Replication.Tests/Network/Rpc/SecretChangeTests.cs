@@ -1,5 +1,4 @@
 using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Hosting;
 using Orleans.Configuration;
 using Orleans.Hosting;
 using Orleans.Replication.Cluster.Joining;
@@ -85,11 +84,10 @@ public sealed class SecretChangeTests : IDisposable
 
     private static async Task WriteAsync(TestSilo seed, string value, string? previous, int amount)
     {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.UseOrleansClient(client => client.Configure<ClusterOptions>(cluster => (cluster.ClusterId, cluster.ServiceId) = ("test", "test"))
+        using var host = TestHosts.Client(client => client
+            .Configure<ClusterOptions>(cluster => (cluster.ClusterId, cluster.ServiceId) = ("test", "test"))
             .UseLibp2pTransport(options => (options.Seeds, options.AccessToken, options.PreviousAccessToken) =
                 ([.. seed.Replication.GetAddresses(seed.Replication.PeerId)], value + "access", previous is null ? null : previous + "access")));
-        using var host = builder.Build();
         await host.StartAsync(Cancelled);
         await host.Services.GetRequiredService<IGrainFactory>().GetGrain<IVaultGrain>("vault").SetAsync(amount);
         await host.StopAsync(Cancelled);

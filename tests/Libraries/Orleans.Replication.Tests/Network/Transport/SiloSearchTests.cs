@@ -1,6 +1,5 @@
 using System.Net;
 using System.Net.Sockets;
-using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -156,14 +155,9 @@ public sealed class SiloSearchTests(SiloSearchTests.OneSilo fixture) : IClassFix
         .UseRaftClustering()
         .AddRaftReplication(options => (options.Seeds, options.RequestTimeout) = ([$"localhost:{port}"], TimeSpan.FromSeconds(8)))));
 
-    private static IHost CreateClient(string token, Action<IClientBuilder> configure)
-    {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.Configuration.AddInMemoryCollection([new("Orleans:Replication:AccessToken", token)]);
-        builder.UseOrleansClient(client =>
-            configure(client.Configure<ClusterOptions>(cluster => (cluster.ClusterId, cluster.ServiceId) = ("test", "test"))));
-        return builder.Build();
-    }
+    private static IHost CreateClient(string token, Action<IClientBuilder> configure) => TestHosts.Client(
+        client => configure(client.Configure<ClusterOptions>(cluster => (cluster.ClusterId, cluster.ServiceId) = ("test", "test"))),
+        ("Orleans:Replication:AccessToken", token));
 
     private static async Task<SearchResult> FindAsync(string token, params EndPoint[] names)
     {

@@ -1,4 +1,3 @@
-using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Options;
@@ -16,7 +15,7 @@ public sealed class ClusteringHostingTests
     [Fact]
     public void The_silo_gets_the_membership_table()
     {
-        using var host = Build(silo => silo.UseRaftClustering());
+        using var host = TestHosts.Silo(silo => silo.UseRaftClustering());
         Assert.IsType<RaftMembershipTable>(host.Services.GetRequiredService<IMembershipTable>());
         Assert.Equal("default", Options(host).Group);
     }
@@ -24,7 +23,7 @@ public sealed class ClusteringHostingTests
     [Fact]
     public void Registering_twice_gives_one_table_with_the_options_of_both_calls()
     {
-        using var host = Build(silo => silo
+        using var host = TestHosts.Silo(silo => silo
             .UseRaftClustering()
             .UseRaftClustering(options => options.Group = "g"));
         Assert.Single(host.Services.GetServices<IMembershipTable>());
@@ -35,7 +34,7 @@ public sealed class ClusteringHostingTests
     [Fact]
     public void The_configuration_alone_registers_the_table()
     {
-        using var host = Build(
+        using var host = TestHosts.Silo(
             _ => { },
             ("Orleans:Clustering:ProviderType", "Raft"),
             ("Orleans:Clustering:Group", "silos"));
@@ -46,14 +45,15 @@ public sealed class ClusteringHostingTests
     [Fact]
     public void A_cluster_id_that_is_too_long_for_a_key_is_refused()
     {
-        using var host = Build(silo => silo.UseRaftClustering().Configure<ClusterOptions>(options => options.ClusterId = new string('c', 1025)));
+        using var host = TestHosts.Silo(
+            silo => silo.UseRaftClustering().Configure<ClusterOptions>(options => options.ClusterId = new string('c', 1025)));
         Assert.Contains("ClusterOptions.ClusterId", Assert.Throws<OrleansConfigurationException>(() => Validate(host)).Message, StringComparison.Ordinal);
     }
 
     [Fact]
     public void The_default_options_are_valid()
     {
-        using var host = Build(silo => silo.UseRaftClustering());
+        using var host = TestHosts.Silo(silo => silo.UseRaftClustering());
         Validate(host);
     }
 
@@ -61,12 +61,4 @@ public sealed class ClusteringHostingTests
         host.Services.GetServices<IConfigurationValidator>().OfType<RaftClusteringOptionsValidator>().Single().ValidateConfiguration();
 
     private static RaftClusteringOptions Options(IHost host) => host.Services.GetRequiredService<IOptions<RaftClusteringOptions>>().Value;
-
-    private static IHost Build(Action<ISiloBuilder> configure, params (string Key, string Value)[] settings)
-    {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.Configuration.AddInMemoryCollection(settings.Select(s => KeyValuePair.Create(s.Key, (string?)s.Value)));
-        builder.UseOrleans(configure);
-        return builder.Build();
-    }
 }

@@ -1,4 +1,3 @@
-using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Options;
@@ -18,7 +17,7 @@ public sealed class GatewayOptionsTests
     [Fact]
     public void Seeds_in_code_register_the_provider()
     {
-        using var host = Build(client => client.UseRaftClustering(Seed));
+        using var host = TestHosts.Client(client => client.UseRaftClustering(Seed));
 
         Assert.IsType<RaftGatewayListProvider>(host.Services.GetRequiredService<IGatewayListProvider>());
         Validate(host);
@@ -27,7 +26,7 @@ public sealed class GatewayOptionsTests
     [Fact]
     public void Seeds_in_the_configuration_alone_register_the_provider()
     {
-        using var host = Build(
+        using var host = TestHosts.Client(
             _ => { },
             ("Orleans:Clustering:ProviderType", "Raft"),
             ("Orleans:Clustering:Seeds:0", Seed),
@@ -43,7 +42,8 @@ public sealed class GatewayOptionsTests
     [Fact]
     public void Registering_twice_gives_one_provider_with_the_seeds_of_both_calls()
     {
-        using var host = Build(client => client.UseRaftClustering(Seed).UseRaftClustering(Seed.Replace("10.0.0.1", "10.0.0.2", StringComparison.Ordinal)));
+        using var host = TestHosts.Client(
+            client => client.UseRaftClustering(Seed).UseRaftClustering(Seed.Replace("10.0.0.1", "10.0.0.2", StringComparison.Ordinal)));
 
         Assert.Single(host.Services.GetServices<IGatewayListProvider>());
         Assert.Equal(2, host.Services.GetRequiredService<IOptions<RaftGatewayListOptions>>().Value.Seeds.Count);
@@ -56,7 +56,7 @@ public sealed class GatewayOptionsTests
     [InlineData("/p2p/12D3KooWNbzK1jjyQKGrN42tiQ7xjidK7GwNj9BzVPk6T7DWBiTD", "RaftGatewayListOptions.Seeds cannot be read")]
     public void Invalid_seeds_are_refused_with_the_correct_form(string? seed, string said)
     {
-        using var host = Build(client => client.UseRaftClustering(seed is null ? [] : [seed]));
+        using var host = TestHosts.Client(client => client.UseRaftClustering(seed is null ? [] : [seed]));
 
         Assert.Contains(said, Assert.Throws<OrleansConfigurationException>(() => Validate(host)).Message, StringComparison.Ordinal);
     }
@@ -64,7 +64,8 @@ public sealed class GatewayOptionsTests
     [Fact]
     public void A_timeout_out_of_range_is_refused_with_the_valid_range()
     {
-        using var host = Build(client => client.UseRaftClustering(Seed).Configure<RaftGatewayListOptions>(options => options.RequestTimeout = TimeSpan.Zero));
+        using var host = TestHosts.Client(
+            client => client.UseRaftClustering(Seed).Configure<RaftGatewayListOptions>(options => options.RequestTimeout = TimeSpan.Zero));
 
         Assert.Contains("must be from 00:00:00.1000000 to 00:01:00", Assert.Throws<OrleansConfigurationException>(() => Validate(host)).Message, StringComparison.Ordinal);
     }
@@ -72,7 +73,7 @@ public sealed class GatewayOptionsTests
     [Fact]
     public void The_gateways_are_refreshed_each_second()
     {
-        using var host = Build(client => client.UseRaftClustering(Seed));
+        using var host = TestHosts.Client(client => client.UseRaftClustering(Seed));
 
         Assert.Equal(TimeSpan.FromSeconds(1), PeriodOf(host));
     }
@@ -84,9 +85,9 @@ public sealed class GatewayOptionsTests
     public void The_period_of_the_application_wins_wherever_it_is_set(int seconds)
     {
         var period = TimeSpan.FromSeconds(seconds);
-        using var before = Build(client => client.Configure<GatewayOptions>(SetPeriod).UseRaftClustering(Seed));
-        using var after = Build(client => client.UseRaftClustering(Seed).Configure<GatewayOptions>(SetPeriod));
-        using var configured = Build(client => client.UseRaftClustering(Seed), ("Orleans:Gateway:GatewayListRefreshPeriod", $"{period}"));
+        using var before = TestHosts.Client(client => client.Configure<GatewayOptions>(SetPeriod).UseRaftClustering(Seed));
+        using var after = TestHosts.Client(client => client.UseRaftClustering(Seed).Configure<GatewayOptions>(SetPeriod));
+        using var configured = TestHosts.Client(client => client.UseRaftClustering(Seed), ("Orleans:Gateway:GatewayListRefreshPeriod", $"{period}"));
 
         Assert.Equal([period, period, period], [PeriodOf(before), PeriodOf(after), PeriodOf(configured)]);
 
@@ -97,10 +98,9 @@ public sealed class GatewayOptionsTests
     public void A_silo_serves_gateways_only_when_the_option_is_set()
     {
         Assert.False(new RaftClusteringOptions().ServeGateways);
-        var builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.Configuration.AddInMemoryCollection([new("Orleans:Clustering:ProviderType", "Raft"), new("Orleans:Clustering:ServeGateways", "true")]);
-        builder.UseOrleans(_ => { });
-        using var host = builder.Build();
+        using var host = TestHosts.Silo(
+            _ => { },
+            ("Orleans:Clustering:ProviderType", "Raft"), ("Orleans:Clustering:ServeGateways", "true"));
         Assert.True(host.Services.GetRequiredService<IOptions<RaftClusteringOptions>>().Value.ServeGateways);
     }
 
@@ -109,12 +109,4 @@ public sealed class GatewayOptionsTests
 
     private static void Validate(IHost host) =>
         host.Services.GetServices<IConfigurationValidator>().OfType<RaftGatewayListOptionsValidator>().Single().ValidateConfiguration();
-
-    private static IHost Build(Action<IClientBuilder> configure, params (string Key, string Value)[] settings)
-    {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.Configuration.AddInMemoryCollection(settings.Select(s => KeyValuePair.Create(s.Key, (string?)s.Value)));
-        builder.UseOrleansClient(configure);
-        return builder.Build();
-    }
 }

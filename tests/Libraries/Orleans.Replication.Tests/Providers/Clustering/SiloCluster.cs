@@ -1,7 +1,6 @@
 using System.Net;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
-using Microsoft.Extensions.Logging;
 using Orleans.Configuration;
 using Orleans.Hosting;
 using Orleans.Replication.Raft.Tests.Cluster;
@@ -122,9 +121,7 @@ internal sealed class SiloCluster : IAsyncDisposable
     /// <summary>A client outside the silos.</summary>
     public async Task<IClusterClient> ConnectClientAsync(Action<IClientBuilder> configure)
     {
-        var builder = Microsoft.Extensions.Hosting.Host.CreateEmptyApplicationBuilder(null);
-        builder.UseOrleansClient(configure);
-        _client = builder.Build();
+        _client = TestHosts.Client(configure);
         await _client.StartInTimeAsync();
         return _client.Services.GetRequiredService<IClusterClient>();
     }
@@ -176,15 +173,11 @@ internal sealed class SiloCluster : IAsyncDisposable
 
         public void Move() => (_siloPort, GatewayPort) = FreePorts.Take(2) is [var silo, var gateway] ? (silo, gateway) : default;
 
-        public IHost Build(IEnumerable<Member> all, Action<ISiloBuilder>? more)
+        public IHost Build(IEnumerable<Member> all, Action<ISiloBuilder>? more) => TestHosts.Silo(silo =>
         {
-            var builder = Microsoft.Extensions.Hosting.Host.CreateEmptyApplicationBuilder(null);
-            builder.Logging.SetMinimumLevel(LogLevel.Information).AddProvider(TestLog.Instance);
-            builder.UseOrleans(silo => Configure(silo.UseSmallCaches().FoundFreely(), all));
-            if (more is not null)
-                builder.UseOrleans(more);
-            return builder.Build();
-        }
+            Configure(silo.UseSmallCaches().FoundFreely(), all);
+            more?.Invoke(silo);
+        });
 
         private void Configure(ISiloBuilder silo, IEnumerable<Member> all)
         {

@@ -1,6 +1,5 @@
 using System.Net;
 using System.Net.Sockets;
-using Microsoft.Extensions.Hosting;
 using Orleans.Replication.Testing.Silos;
 using Orleans.Replication.Tests.Silos;
 
@@ -26,8 +25,7 @@ public sealed class SiloPortCheckTests
         other.Listen();
 
         // Other silos can join this one. The later call of UseRaftClustering replaces the development clustering.
-        var builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.UseOrleans(silo => silo
+        using var host = TestHosts.Silo(silo => silo
             .FoundFreely()
             .UseLocalhostClustering()
             .ConfigureEndpoints(IPAddress.Loopback, port, gatewayPort: 0, listensEverywhere)
@@ -37,7 +35,6 @@ public sealed class SiloPortCheckTests
                 options.ListenAddresses.Add("/ip4/127.0.0.1/tcp/0");
             })
             .UseRaftClustering());
-        using var host = builder.Build();
 
         var refusal = await Assert.ThrowsAsync<ReplicationConfigurationException>(() => host.StartAsync(Cancelled));
 

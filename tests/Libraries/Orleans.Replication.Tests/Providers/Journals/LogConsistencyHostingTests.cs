@@ -36,10 +36,5 @@ public sealed class LogConsistencyHostingTests
     private static RaftLogConsistencyOptions Options(IHost host, string name) =>
         host.Services.GetRequiredService<IOptionsMonitor<RaftLogConsistencyOptions>>().Get(name);
 
-    private static IHost Build(Action<ISiloBuilder> configure)
-    {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.UseOrleans(silo => configure(silo.UseRaftClustering()));
-        return builder.Build();
-    }
+    private static IHost Build(Action<ISiloBuilder> configure) => TestHosts.Silo(silo => configure(silo.UseRaftClustering()));
 }

@@ -1,4 +1,3 @@
-using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Options;
@@ -58,11 +57,6 @@ public sealed class ReminderHostingTests
 
     private static RaftReminderOptions Options(IHost host) => host.Services.GetRequiredService<IOptions<RaftReminderOptions>>().Value;
 
-    private static IHost Build(Action<ISiloBuilder> configure, params (string Key, string Value)[] settings)
-    {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.Configuration.AddInMemoryCollection(settings.Select(s => KeyValuePair.Create(s.Key, (string?)s.Value)));
-        builder.UseOrleans(silo => configure(silo.UseRaftClustering()));
-        return builder.Build();
-    }
+    private static IHost Build(Action<ISiloBuilder> configure, params (string Key, string Value)[] settings) =>
+        TestHosts.Silo(silo => configure(silo.UseRaftClustering()), settings);
 }

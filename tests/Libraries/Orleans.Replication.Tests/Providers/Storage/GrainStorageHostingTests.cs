@@ -1,4 +1,3 @@
-using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Options;
@@ -76,11 +75,6 @@ public sealed class GrainStorageHostingTests
     private static RaftGrainStorageOptions Options(IHost host, string name) =>
         host.Services.GetRequiredService<IOptionsMonitor<RaftGrainStorageOptions>>().Get(name);
 
-    private static IHost Build(Action<ISiloBuilder> configure, params (string Key, string Value)[] settings)
-    {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.Configuration.AddInMemoryCollection(settings.Select(s => KeyValuePair.Create(s.Key, (string?)s.Value)));
-        builder.UseOrleans(silo => configure(silo.UseRaftClustering()));
-        return builder.Build();
-    }
+    private static IHost Build(Action<ISiloBuilder> configure, params (string Key, string Value)[] settings) =>
+        TestHosts.Silo(silo => configure(silo.UseRaftClustering()), settings);
 }

@@ -1,4 +1,3 @@
-using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Options;
@@ -40,10 +39,9 @@ public sealed class StateStreamHostingTests
     [Fact]
     public void The_configuration_alone_registers_streams_on_a_client()
     {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.Configuration.AddInMemoryCollection([new("Orleans:Streaming:changes:ProviderType", "Raft"), new("Orleans:Streaming:changes:Queues", "2")]);
-        builder.UseOrleansClient(client => client.UseLocalhostClustering());
-        using var host = builder.Build();
+        using var host = TestHosts.Client(
+            client => client.UseLocalhostClustering(),
+            ("Orleans:Streaming:changes:ProviderType", "Raft"), ("Orleans:Streaming:changes:Queues", "2"));
         Assert.IsType<RaftStreamAdapterFactory>(host.Services.GetRequiredKeyedService<IQueueAdapterFactory>("changes"));
         Assert.Equal(2, Options(host, "changes").Queues);
     }
@@ -62,11 +60,6 @@ public sealed class StateStreamHostingTests
 
     private static RaftStreamOptions Options(IHost host, string name) => host.Services.GetRequiredService<IOptionsMonitor<RaftStreamOptions>>().Get(name);
 
-    private static IHost Build(Action<ISiloBuilder> configure, params (string Key, string Value)[] settings)
-    {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.Configuration.AddInMemoryCollection(settings.Select(s => KeyValuePair.Create(s.Key, (string?)s.Value)));
-        builder.UseOrleans(silo => configure(silo.UseRaftClustering()));
-        return builder.Build();
-    }
+    private static IHost Build(Action<ISiloBuilder> configure, params (string Key, string Value)[] settings) =>
+        TestHosts.Silo(silo => configure(silo.UseRaftClustering()), settings);
 }

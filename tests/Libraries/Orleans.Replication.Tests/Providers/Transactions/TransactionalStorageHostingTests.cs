@@ -56,10 +56,5 @@ public sealed class TransactionalStorageHostingTests
     private static RaftTransactionalStateOptions Options(IHost host, string name) =>
         host.Services.GetRequiredService<IOptionsMonitor<RaftTransactionalStateOptions>>().Get(name);
 
-    private static IHost Build(Action<ISiloBuilder> configure)
-    {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.UseOrleans(silo => configure(silo.UseRaftClustering()));
-        return builder.Build();
-    }
+    private static IHost Build(Action<ISiloBuilder> configure) => TestHosts.Silo(silo => configure(silo.UseRaftClustering()));
 }
