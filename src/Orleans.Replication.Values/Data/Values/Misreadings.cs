@@ -15,7 +15,7 @@ internal enum Severity
     Error,
 }
 
-internal sealed record Misreading(Severity Severity, string Text);
+internal sealed record LineFinding(Severity Severity, string Text);
 
 /// <summary>
 /// Finds what a grain would read differently from how a JSON value has it. It lets the serializer read and write the value,
@@ -51,7 +51,7 @@ internal sealed class Misreadings(Func<ReadOnlyMemory<byte>, CancellationToken, 
     /// <param name="original">The value before it was edited; empty if unknown.</param>
     /// <param name="cancellationToken">Cancels the waiting.</param>
     /// <returns>The most severe finding; null if there is none.</returns>
-    public async ValueTask<Misreading?> FindAsync(
+    public async ValueTask<LineFinding?> FindAsync(
         ReadOnlyMemory<byte> given, ReadOnlyMemory<byte> original, CancellationToken cancellationToken)
     {
         try
@@ -74,13 +74,13 @@ internal sealed class Misreadings(Func<ReadOnlyMemory<byte>, CancellationToken, 
     }
 
     /// <summary>JavaScript and some versions of jq keep each number as a double, and so change members that nobody edited.</summary>
-    private static Misreading? FindRounded(ReadOnlyMemory<byte> given, ReadOnlyMemory<byte> original)
+    private static LineFinding? FindRounded(ReadOnlyMemory<byte> given, ReadOnlyMemory<byte> original)
     {
         using JsonDocument edited = JsonComparison.Parse(given), before = JsonComparison.Parse(original);
         return JsonComparison.Compare(before.RootElement, edited.RootElement)
             .Where(edit => (edit.Given.ValueKind, edit.Kept.ValueKind) is (JsonValueKind.Number, JsonValueKind.Number)
                 && edit.Kept.TryGetDecimal(out var now) && now == Rounded(edit.Given))
-            .Select(edit => new Misreading(
+            .Select(edit => new LineFinding(
                 Severity.Error,
                 $"'{edit.Member}' was {edit.Given} and is now {edit.Kept}, so the program that edited the line has rounded it."))
             .FirstOrDefault();
@@ -90,7 +90,7 @@ internal sealed class Misreadings(Func<ReadOnlyMemory<byte>, CancellationToken, 
             out var rounded) ? rounded : null;
     }
 
-    private static Misreading? Judge(JsonDifference difference, bool isRead, bool isEdited)
+    private static LineFinding? Judge(JsonDifference difference, bool isRead, bool isEdited)
     {
         var (kind, _, given, kept) = difference;
         return kind switch
@@ -163,7 +163,7 @@ internal sealed class Misreadings(Func<ReadOnlyMemory<byte>, CancellationToken, 
         return false;
     }
 
-    private async Task<Misreading?> CompareAsync(
+    private async Task<LineFinding?> CompareAsync(
         ReadOnlyMemory<byte> given, ReadOnlyMemory<byte> kept, ReadOnlyMemory<byte> original, CancellationToken cancellationToken)
     {
         using JsonDocument one = JsonComparison.Parse(given), other = JsonComparison.Parse(kept);
@@ -171,7 +171,7 @@ internal sealed class Misreadings(Func<ReadOnlyMemory<byte>, CancellationToken, 
         var edits = before is null
             ? null
             : JsonComparison.Compare(one.RootElement, before.RootElement).Select(edit => edit.Path).ToHashSet();
-        var (worst, probes, nullProbes) = (default(Misreading), 0, 0);
+        var (worst, probes, nullProbes) = (default(LineFinding), 0, 0);
         foreach (var difference in JsonComparison.Compare(one.RootElement, other.RootElement))
         {
             // A member that was not edited may follow one that was. A lost reference is no such member.

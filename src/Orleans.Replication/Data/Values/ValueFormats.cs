@@ -92,7 +92,7 @@ internal class ValueFormat(bool? isJson)
     /// <param name="line">The line of the value.</param>
     /// <param name="stored">The bytes that are stored for it.</param>
     /// <param name="cancellationToken">Cancels the waiting.</param>
-    public virtual ValueTask<Misreading?> FindMisreadingAsync(
+    public virtual ValueTask<LineFinding?> FindMisreadingAsync(
         RecordLine line, ReadOnlyMemory<byte> stored, CancellationToken cancellationToken) => default;
 
     /// <summary>Returns the value of a line with its members in an order that the serializer reads.</summary>
@@ -216,7 +216,7 @@ internal sealed class ValueFormat<T>(ProviderValues values, bool? isJson, IServi
         }
     }
 
-    public override ValueTask<Misreading?> FindMisreadingAsync(
+    public override ValueTask<LineFinding?> FindMisreadingAsync(
         RecordLine line, ReadOnlyMemory<byte> stored, CancellationToken cancellationToken) =>
         IsJson == true ? FindInJsonAsync(stored, cancellationToken)
         : line.Bytes is not null ? default
@@ -239,7 +239,7 @@ internal sealed class ValueFormat<T>(ProviderValues values, bool? isJson, IServi
     }
 
     /// <summary>Judges stored JSON in the form in which the grain reads it.</summary>
-    private async ValueTask<Misreading?> FindInJsonAsync(ReadOnlyMemory<byte> json, CancellationToken cancellationToken)
+    private async ValueTask<LineFinding?> FindInJsonAsync(ReadOnlyMemory<byte> json, CancellationToken cancellationToken)
     {
         var found = await Misreadings.FindAsync(json, original: default, cancellationToken).ConfigureAwait(false);
         if (found is null or { Severity: Severity.Note })
