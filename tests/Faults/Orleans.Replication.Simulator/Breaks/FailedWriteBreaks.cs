@@ -11,8 +11,8 @@ internal static class FailedWriteBreaks
     [
         new("failed write: the activation stays", typeof(FailedWriteFilter), "EndActivation", nameof(Nothing),
             Of(nameof(FailedWrites.A_call_that_throws_after_a_failed_write_leaves_no_change_behind), "Injected")),
-        new("failed write: only declared states are watched", typeof(FailedWriteFilter), nameof(FailedWriteFilter.Watch), nameof(Nothing),
-            Of(nameof(FailedWrites.A_call_that_throws_after_a_failed_write_leaves_no_change_behind), "Undeclared")),
+        new("failed write: no type has a state", typeof(FailedWriteFilter), "HasState", nameof(False),
+            Of(nameof(FailedWrites.The_first_call_of_a_grain_that_uses_the_provider_itself_leaves_no_change_behind), "Catches")),
         new("failed write: the deactivation saves", typeof(FailedWrite), nameof(FailedWrite.ForbidSaves), nameof(Nothing),
             Of(nameof(FailedWrites.The_deactivation_does_not_save_the_change_of_a_failed_call), "Inherited")),
         new("failed write: a refused value stays", typeof(RefusedValues), nameof(RefusedValues.HaveCaused), nameof(False),

@@ -20,7 +20,7 @@ internal sealed class FailedWriteFilter(IServiceProvider services) : IIncomingGr
 {
     private readonly AsyncLocal<Call?> _current = new();
 
-    /// <summary>Whether the grains of a type have a state. The calls of the others pass unwatched.</summary>
+    /// <summary>Whether a grain type declares a state, or has had a failed write. Only its calls collect their failed writes.</summary>
     private readonly ConcurrentDictionary<GrainType, bool> _hasState = new();
 
     /// <summary>The streamed calls of an activation that have a failed write, and have not ended yet.</summary>
@@ -28,6 +28,9 @@ internal sealed class FailedWriteFilter(IServiceProvider services) : IIncomingGr
 
     /// <summary>The calls of a reentrant grain can share a write that another call or a timer has started.</summary>
     private readonly ConditionalWeakTable<Exception, FailedWrite> _byError = [];
+
+    /// <summary>The failed writes outside of such calls. An entry ends with its state object.</summary>
+    private readonly ConditionalWeakTable<FailedWrite, object?> _uncollected = [];
 
     /// <summary>Can be called more than once.</summary>
     public static void AddTo(IServiceCollection services)
@@ -42,23 +45,19 @@ internal sealed class FailedWriteFilter(IServiceProvider services) : IIncomingGr
         services.Insert(0, ServiceDescriptor.Singleton<IIncomingGrainCallFilter>(all => all.GetRequiredService<FailedWriteFilter>()));
     }
 
-    /// <summary>Watches the further calls of a grain type. A grain can use a provider without declaring a state.</summary>
-    public void Watch(GrainType type)
-    {
-        if (!_hasState.GetValueOrDefault(type))
-            _hasState[type] = true;
-    }
-
     /// <summary>Notes a write or a clear that has failed.</summary>
     /// <returns>Null for a transactional state or a journal. Orleans repairs their memory itself.</returns>
     public FailedWrite? NoteFailure<T>(GrainId grain, IGrainState<T> state, Exception error)
     {
         if (TransactionFence.Guards(typeof(T)) || typeof(T).Namespace?.StartsWith("Orleans.EventSourcing", StringComparison.Ordinal) == true)
             return null;
-        Watch(grain.Type);
         var note = LoadedState<T>.Of(state).OnFailure(grain);
         _byError.AddOrUpdate(error, note);
-        _current.Value?.Add(note);
+        if (_current.Value is { } call)
+            call.Add(note);
+        else
+            _uncollected.AddOrUpdate(note, null);
+        _hasState[grain.Type] = true;
         return note;
     }
 
@@ -66,9 +65,16 @@ internal sealed class FailedWriteFilter(IServiceProvider services) : IIncomingGr
     /// <remarks>The tick of a timer has no caller that could rely on its error, and the next tick may save the state.</remarks>
     public Task Invoke(IIncomingGrainCallContext context)
     {
-        if (context.Grain is SystemTarget || context.TargetId.IsClient() || !HasState(context.TargetId.Type) || TimerTicks.IsTick(context))
+        if (context.Grain is SystemTarget || context.TargetId.IsClient() || TimerTicks.IsTick(context))
             return context.Invoke();
-        return StreamedCalls.FindEnumeration(context) is { } enumeration ? WatchStepAsync(context, enumeration) : WatchAsync(context);
+        if (StreamedCalls.FindEnumeration(context) is { } enumeration)
+            return WatchStepAsync(context, enumeration);
+        if (HasState(context.TargetId.Type))
+            return WatchAsync(context, begun: null);
+
+        // A grain can use a provider without declaring a state. Then this call may have the first failed write of its type.
+        var begun = context.Invoke();
+        return begun.IsCompletedSuccessfully && !HasState(context.TargetId.Type) ? begun : WatchAsync(context, begun);
     }
 
     private static void EndActivation(IIncomingGrainCallContext context, FailedWrite note)
@@ -82,30 +88,35 @@ internal sealed class FailedWriteFilter(IServiceProvider services) : IIncomingGr
         context.TargetContext.Deactivate(new(DeactivationReasonCode.ApplicationError, "A state has a change that is not stored."));
     }
 
-    /// <remarks>A grain that has migrated to this silo gets calls without a read. So the declarations of its class count too.</remarks>
     private bool HasState(GrainType type) =>
         _hasState.GetOrAdd(type, static (one, all) => all.GetService<IStateDeclarations>()?.Of(one).Any() != false, services);
 
-    private async Task WatchAsync(IIncomingGrainCallContext context)
+    /// <param name="begun">The call, if it runs already. It then counts each uncollected failure of its grain as its own.</param>
+    private async Task WatchAsync(IIncomingGrainCallContext context, Task? begun)
     {
-        var call = new Call();
-        _current.Value = call;
+        var call = begun is null ? _current.Value = new() : null;
         try
         {
-            await context.Invoke().ConfigureAwait(true);
+            await (begun ?? context.Invoke()).ConfigureAwait(true);
         }
         catch (Exception error)
         {
-            OnError(context, call, error);
+            OnError(context, call?.End() ?? FindUncollected(context.TargetId), error);
             throw;
         }
 
         // A transactional method returns its exception.
+        var notes = call?.End() ?? FindUncollected(context.TargetId);
         if ((context.Response as TransactionResponse)?.GetException() is { } returned)
-            OnError(context, call, returned);
+            OnError(context, notes, returned);
         else
-            await OnReturnAsync(context, call).ConfigureAwait(true);
+            await OnReturnAsync(context, notes).ConfigureAwait(true);
     }
+
+    private FailedWrite[] FindUncollected(GrainId grain) => HasState(grain.Type) ? UncollectedOf(grain) : [];
+
+    /// <remarks>A method of its own, so that the usual call allocates no closure.</remarks>
+    private FailedWrite[] UncollectedOf(GrainId grain) => [.. _uncollected.Select(entry => entry.Key).Where(note => note.Grain == grain)];
 
     /// <summary>
     /// All <see cref="StreamedCalls">steps of a method</see> count as one call, because the method also runs between them. The
@@ -132,21 +143,21 @@ internal sealed class FailedWriteFilter(IServiceProvider services) : IIncomingGr
         else if (status is not (EnumerationResult.Element or EnumerationResult.Batch or EnumerationResult.Heartbeat))
             OnError(context, Take(), value as Exception);
 
-        Call Take() => _streamed.TryGetValue(activation, out var calls) && calls.TryRemove(enumeration, out var call) ? call : new();
+        FailedWrite[] Take() => _streamed.TryGetValue(activation, out var calls) && calls.TryRemove(enumeration, out var call) ? call.End() : [];
     }
 
-    private static async ValueTask OnReturnAsync(IIncomingGrainCallContext context, Call call)
+    private static async ValueTask OnReturnAsync(IIncomingGrainCallContext context, FailedWrite[] notes)
     {
-        foreach (var note in call.End())
+        foreach (var note in notes)
         {
             if (!note.IsOver && await note.HasRefusedValueAsync().ConfigureAwait(true))
                 EndActivation(context, note);
         }
     }
 
-    private void OnError(IIncomingGrainCallContext context, Call call, Exception? error)
+    private void OnError(IIncomingGrainCallContext context, FailedWrite[] notes, Exception? error)
     {
-        foreach (var note in call.End())
+        foreach (var note in notes)
             EndActivation(context, note);
         for (var cause = error; cause is not null; cause = cause.InnerException)
         {

@@ -1,5 +1,7 @@
+using Microsoft.Extensions.DependencyInjection;
 using Orleans.Concurrency;
 using Orleans.Core;
+using Orleans.Storage;
 
 namespace Orleans.Replication.Simulator.Applications;
 
@@ -65,7 +67,7 @@ internal sealed class BasketKeeper(IGrainBase grain, Func<Basket> basket, Func<T
     public const string Unreadable = "unreadable";
 
     public static readonly Type[] Classes =
-        [typeof(BasketGrain), typeof(InheritedBasketGrain), typeof(ReentrantBasketGrain), typeof(UndeclaredBasketGrain)];
+        [typeof(BasketGrain), typeof(InheritedBasketGrain), typeof(ReentrantBasketGrain), typeof(UndeclaredBasketGrain), typeof(DirectBasketGrain)];
 
     public Guid Activation { get; } = Guid.NewGuid();
 
@@ -158,6 +160,26 @@ internal sealed class ReentrantBasketGrain([PersistentState(BasketKeeper.State)]
 [GrainType("undeclared-basket")]
 internal sealed class UndeclaredBasketGrain(IPersistentStateFactory states, IGrainContextAccessor contexts)
     : BasketGrain(states.Create<Basket>(contexts.GrainContext, new PersistentStateAttribute(BasketKeeper.State)));
+
+/// <summary>Calls the provider itself, and reads nothing at its activation. So nothing shows its state before its first write.</summary>
+[GrainType("direct-basket")]
+internal sealed class DirectBasketGrain([FromKeyedServices("Default")] IGrainStorage storage) : Grain, IBasket
+{
+    private readonly GrainState<Basket> _basket = new(new());
+
+    private BasketKeeper Keeper => field ??= new(
+        this, () => _basket.State!, () => storage.WriteStateAsync(BasketKeeper.State, this.GetGrainId(), _basket), () => Task.CompletedTask);
+
+    public Task Add(string item, Reaction reaction) => Keeper.AddAsync(item, reaction);
+
+    public Task<string> Show() => Task.FromResult(Keeper.Show());
+
+    public Task<Guid> Activation() => Task.FromResult(Keeper.Activation);
+
+    public Task Refuse() => throw new InvalidOperationException("Refused.");
+
+    public Task Leave() => Task.CompletedTask;
+}
 
 [GrainType("inherited-basket")]
 internal sealed class InheritedBasketGrain : Grain<Basket>, IBasket

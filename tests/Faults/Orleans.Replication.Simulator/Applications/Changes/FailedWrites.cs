@@ -29,6 +29,12 @@ internal sealed class FailedWrites(Simulation sim, string type)
         LeavesToTimer,
     }
 
+    internal enum Ending
+    {
+        ThrowsOther,
+        Catches,
+    }
+
     internal enum Value
     {
         Duplicate,
@@ -132,6 +138,24 @@ internal sealed class FailedWrites(Simulation sim, string type)
         sim.Require(await test.TryAsync(basket => basket.Add("lamp", Reaction.Throws)) is not null, "The write has not failed.");
 
         await test.RequireStoredAsync("tea");
+    }
+
+    [Scenario]
+    public static async Task The_first_call_of_a_grain_that_uses_the_provider_itself_leaves_no_change_behind(Simulation sim, Ending ending)
+    {
+        var test = await StartAsync(sim, Class.Injected);
+        if (ending == Ending.ThrowsOther)
+            await test.FillDiskAsync();
+        var items = "none";
+
+        var error = await test._deployment.TryCallAsync(async services =>
+        {
+            var basket = services.GetRequiredService<IGrainFactory>().GetGrain<IBasket>(GrainId.Create("direct-basket", "own"));
+            await Task.WhenAny(basket.Add(ending == Ending.ThrowsOther ? "lamp" : BasketKeeper.Unreadable, Enum.Parse<Reaction>($"{ending}")));
+            items = await basket.Show();
+        });
+
+        sim.Require(error is null && items == "", $"The basket has '{items}'. {error}");
     }
 
     private Disk Disk => _deployment.Silos[0].Machine.Disk;
