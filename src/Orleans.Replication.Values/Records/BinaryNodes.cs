@@ -98,7 +98,6 @@ internal static class BinaryNodes
 
         private RecordField ReadField(ref Reader<SpanReaderInput> reader, Field field, MemberKey key, string? header)
         {
-            RuntimeHelpers.EnsureSufficientExecutionStack();
             if (field.WireType != WireType.Reference)
                 return new(key, field.WireType == WireType.TagDelimited ? ReadObject(ref reader, field) : ReadScalar(ref reader, field), header);
             _fields.Add(null);
@@ -133,6 +132,7 @@ internal static class BinaryNodes
 
         private ObjectNode ReadObject(ref Reader<SpanReaderInput> reader, Field field)
         {
+            RuntimeHelpers.EnsureSufficientExecutionStack();
             var node = new ObjectNode(this, (byte)field.WireType) { NamedType = field.FieldType };
             _fields.Add(node);
             var id = 0u;
