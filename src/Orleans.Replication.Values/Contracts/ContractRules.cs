@@ -55,7 +55,7 @@ internal interface IDeclaredContracts
 /// <summary>How the contract of a build relates to the one that the cluster has noted.</summary>
 /// <param name="Break">A new break that is not accepted; null if there is none.</param>
 /// <param name="Merged">The contract of the build with the retired members; null if it is current already, with its marks.</param>
-internal sealed record ContractVerdict(DeclaredContract Own, NotedContract? Noted, OpenBreak? Break, ContractSet? Merged)
+internal sealed record ContractVerdict(DeclaredContract Own, CatalogContract? Noted, OpenBreak? Break, ContractSet? Merged)
 {
     /// <summary>For a build that has served: the members that it reads, and that a later build had removed. Otherwise null.</summary>
     public string? Returned { get; init; }
@@ -78,13 +78,13 @@ internal static class ContractRules
     private const int MaxMembers = 5;
 
     /// <summary>A build that has served has no new break, unless it <see cref="ContractVerdict.IsOutdated"/>.</summary>
-    public static bool HasServed(NotedContract? noted, long hash) => noted?.Served.Contains(hash) == true;
+    public static bool HasServed(CatalogContract? noted, long hash) => noted?.Served.Contains(hash) == true;
 
     /// <summary>Also tells builds apart that differ only in their <see cref="TypeContract.IdMembers"/>, once some are noted.</summary>
-    private static bool HasServedExactly(NotedContract? noted, DeclaredContract own) =>
+    private static bool HasServedExactly(CatalogContract? noted, DeclaredContract own) =>
         HasServed(noted, own.WholeHash) || (HasServed(noted, own.Hash) && noted!.Unpack() is not { HasIdMembers: true });
 
-    public static ContractVerdict Judge(DeclaredContract own, NotedContract? noted, IEnumerable<string> permits)
+    public static ContractVerdict Judge(DeclaredContract own, CatalogContract? noted, IEnumerable<string> permits)
     {
         var contract = own.Build.Only(own.State);
         var isCurrent = noted?.Current == own.Hash;
@@ -153,7 +153,7 @@ internal static class ContractRules
 
     /// <summary>Returns what the cluster notes when the build serves.</summary>
     /// <param name="maxPackedBytes">A larger contract is noted only by its hash. The next build is then not compared.</param>
-    public static NotedContract Next(ContractVerdict verdict, IEnumerable<string> permits, int maxPackedBytes)
+    public static CatalogContract Next(ContractVerdict verdict, IEnumerable<string> permits, int maxPackedBytes)
     {
         var (own, noted, _, merged) = verdict;
 
@@ -163,7 +163,7 @@ internal static class ContractRules
         var breaks = (noted?.Breaks ?? []).Concat(added is null ? [] : [added]).Where(open => !permits.Contains(open.Permit));
         long[] hashes = [own.WholeHash, own.Hash];
         var served = (noted?.Served ?? []).Except(hashes).Concat(hashes.Distinct());
-        var packed = merged is null ? noted!.Packed : NotedContract.Pack(merged);
+        var packed = merged is null ? noted!.Packed : CatalogContract.Pack(merged);
         var fits = merged is null || packed.Length <= maxPackedBytes;
         return new([.. served.TakeLast(MaxServed)], [.. breaks.TakeLast(MaxBreaks)], fits ? packed : default);
     }

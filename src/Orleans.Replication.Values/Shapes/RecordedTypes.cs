@@ -20,7 +20,7 @@ namespace Orleans.Replication.Serialization.Shapes;
 /// end of the value, so earlier releases read such a record. The suffix stays with it in backups, exports and moves.
 /// </remarks>
 /// <param name="notes">Null outside of a cluster. Then a moved member is only found if all have moved.</param>
-internal sealed class RecordedTypes(SerializerSessionPool sessions, MemberNotes? notes = null)
+internal sealed class RecordedTypes(SerializerSessionPool sessions, KnownShapeNames? notes = null)
 {
     private const byte Marker = 0xFF;
 
@@ -31,7 +31,7 @@ internal sealed class RecordedTypes(SerializerSessionPool sessions, MemberNotes?
     /// <param name="value">The bytes from Orleans' serializer.</param>
     /// <param name="namesTypes">See <see cref="Nesting.Measure"/>.</param>
     /// <param name="key">Starts with the <see cref="StateKey"/>. Without it, the names of the members are not noted.</param>
-    /// <exception cref="ReplicationConfigurationException">See <see cref="MemberNotes.Use"/>.</exception>
+    /// <exception cref="ReplicationConfigurationException">See <see cref="KnownShapeNames.Use"/>.</exception>
     public byte[] SuffixOf(Type type, ReadOnlySpan<byte> value, bool namesTypes, ReadOnlySpan<byte> key = default)
     {
         var own = Describe(type);
@@ -139,7 +139,7 @@ internal sealed class RecordedTypes(SerializerSessionPool sessions, MemberNotes?
         }
 
         if ((isNamed ? own.Named : own.Declared) is not { } now
-            || (written.Kind != WireKind.Object && text[0] < MemberNote.FirstStamp))
+            || (written.Kind != WireKind.Object && text[0] < ShapeNames.FirstStamp))
             return written;
         return notes?.Find(key, now.Note.ClassName, Encoding.Latin1.GetString(text)) ?? written;
     }
@@ -155,7 +155,7 @@ internal sealed class RecordedTypes(SerializerSessionPool sessions, MemberNotes?
         for (var i = 0; i < expected.Length; i++)
         {
             // Release 0.3.0 wrote no stamps.
-            if (suffix[i] != expected[i] && (suffix[i] != (byte)WireKind.Unknown || expected[i] < MemberNote.FirstStamp))
+            if (suffix[i] != expected[i] && (suffix[i] != (byte)WireKind.Unknown || expected[i] < ShapeNames.FirstStamp))
                 return false;
         }
 
@@ -190,7 +190,7 @@ internal sealed class RecordedTypes(SerializerSessionPool sessions, MemberNotes?
         return named;
     }
 
-    private void Use(ReadOnlySpan<byte> key, MemberNotes.OwnClass? own, bool isWrite)
+    private void Use(ReadOnlySpan<byte> key, KnownShapeNames.OwnClass? own, bool isWrite)
     {
         if (own is not null)
             notes?.Use(key, own, isWrite);
@@ -209,7 +209,7 @@ internal sealed class RecordedTypes(SerializerSessionPool sessions, MemberNotes?
             return known;
         var writtenAs = WireShape.WrittenAs(type);
         var shape = WireShape.Of(writtenAs, sessions.CodecProvider);
-        var (declared, named) = (MemberNote.Of(shape, named: null), MemberNote.Of(shape, type));
+        var (declared, named) = (ShapeNames.Of(shape, named: null), ShapeNames.Of(shape, type));
 
         // Release 0.3.0 has one letter for a collection expression. So that records do not grow, only its note has the
         // whole shape.
@@ -217,11 +217,11 @@ internal sealed class RecordedTypes(SerializerSessionPool sessions, MemberNotes?
             : [Marker, named?.Stamp ?? (byte)WireKind.Unknown];
         return _types.GetOrAdd(type, new Described(shape, suffix, ClassOf(declared), ClassOf(named)));
 
-        MemberNotes.OwnClass? ClassOf(MemberNote? note) => note is null ? null : new(shape, note);
+        KnownShapeNames.OwnClass? ClassOf(ShapeNames? note) => note is null ? null : new(shape, note);
     }
 
     /// <param name="Declared">Null if no member has a name.</param>
     /// <param name="Named">The same, for a value that names this type.</param>
     private sealed record Described(
-        WireShape Shape, byte[] Suffix, MemberNotes.OwnClass? Declared, MemberNotes.OwnClass? Named);
+        WireShape Shape, byte[] Suffix, KnownShapeNames.OwnClass? Declared, KnownShapeNames.OwnClass? Named);
 }

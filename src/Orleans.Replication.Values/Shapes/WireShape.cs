@@ -51,7 +51,7 @@ internal sealed class WireShape(WireKind kind)
     /// <summary>True for a class with members, unless it is the form in which Orleans writes a collection.</summary>
     public bool HasNames { get; private init; }
 
-    /// <summary>For an object that was parsed: the same object with the names from each <see cref="MemberNote"/> of its shape.</summary>
+    /// <summary>For an object that was parsed: the same object with the names from each <see cref="ShapeNames"/> of its shape.</summary>
     public List<WireShape> Named => field ??= [];
 
     public static WireShape Of(Type type, IFieldCodecProvider codecs) => Create(type, codecs, [], depth: 0);

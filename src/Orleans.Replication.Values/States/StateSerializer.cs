@@ -17,7 +17,7 @@ namespace Orleans.Replication.Serialization.States;
 
 /// <summary>Serializes states to records, and deserializes them.</summary>
 internal sealed class StateSerializer<TState>(
-    Serializer<TState> serializer, IActivatorProvider activators, SerializerSessionPool sessions, MemberNotes? notes = null,
+    Serializer<TState> serializer, IActivatorProvider activators, SerializerSessionPool sessions, KnownShapeNames? notes = null,
     WriteChecks? checks = null, IKeptRules? rules = null)
 {
     private readonly Func<TState> _create = InitialState.FactoryOf<TState>(activators);

@@ -42,7 +42,7 @@ internal sealed partial class RenamedTypes(IServiceProvider services)
 
     /// <summary>Providers add the types of the members to what they write. <see cref="ReadAsync"/> checks them.</summary>
     public RecordedTypes Members => field ??=
-        new(services.GetRequiredService<SerializerSessionPool>(), IsOffline ? null : services.GetService<MemberNotes>());
+        new(services.GetRequiredService<SerializerSessionPool>(), IsOffline ? null : services.GetService<KnownShapeNames>());
 
     /// <summary>True on a silo that is not started. It cannot look up the names that a cluster has recorded.</summary>
     public bool IsOffline { get; init; }

@@ -81,7 +81,7 @@ internal sealed class ClaimSource(IServiceProvider services) : SiloProperties, I
         services.AddSingleton<ITriggerIndexes, TriggerIndexes>();
         services.AddSingleton<TriggerNoting>();
         services.AddSingleton<BreakPolicy>();
-        services.AddSingleton<ContractNoting>();
+        services.AddSingleton<ContractRecorder>();
         services.AddSingleton<FormerSilos>();
         services.AddSingleton<ContractCheck>();
         services.AddSingleton<IBuildGate>(provider => provider.GetRequiredService<ContractCheck>());

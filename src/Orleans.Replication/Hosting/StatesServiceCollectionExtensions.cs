@@ -48,9 +48,9 @@ internal static class StatesServiceCollectionExtensions
         });
         services.AddWriteChecks();
         services.TryAddSingleton<TypeNameClient>();
-        services.TryAddSingleton<INoteStore>(
-            provider => ActivatorUtilities.CreateInstance<NoteStore>(provider, GrainsLog(provider)));
-        services.TryAddSingleton(provider => ActivatorUtilities.CreateInstance<MemberNotes>(provider, GrainsLog(provider)));
+        services.TryAddSingleton<IShapeNameStore>(
+            provider => ActivatorUtilities.CreateInstance<ShapeNameStore>(provider, GrainsLog(provider)));
+        services.TryAddSingleton(provider => ActivatorUtilities.CreateInstance<KnownShapeNames>(provider, GrainsLog(provider)));
         services.TryAddEnumerable(ServiceDescriptor.Singleton<IGeneralizedCodec, OtherExceptionsCodec>());
         services.TryAddSingleton<KnownSets>();
         services.TryAddSingleton<DataRoutes>();
@@ -63,7 +63,7 @@ internal static class StatesServiceCollectionExtensions
         services.TryAddSingleton<IStateFeeds, StateFeeds>();
         services.TryAddSingleton(typeof(StateSerializer<>));
         services.TryAddSingleton(typeof(SkippedValues<>));
-        services.TryAddSingleton<IKeptRules, NotedRules>();
+        services.TryAddSingleton<IKeptRules, CatalogKeptRules>();
         services.AddHostedService<ValueRecorder>();
         services.AddSingleton<IReplicationGroup>(provider => new ReplicationGroup(ReplicationGroups.Default, provider));
         services.AddKeyedSingleton<IReplicationGroup>(KeyedService.AnyKey, (provider, name) => new ReplicationGroup((string)name!, provider));

@@ -55,7 +55,7 @@ internal static class ReplicationStages
     public const int Accepted = CatchUp + 2;
 
     /// <summary>Start: notes the state contracts of this build.</summary>
-    public const int ContractNoting = CatchUp + 3;
+    public const int ContractRecorder = CatchUp + 3;
 
     /// <summary>Start: the checks have passed.</summary>
     public const int ChecksEnd = CatchUp + 10;

@@ -49,7 +49,7 @@ internal sealed class BreakPolicy(
     }
 
     /// <summary>Returns the <see cref="ContractTable.ProductionNote"/>, if this is the first production build.</summary>
-    public ContractTable.Change[] PlanNote(NotedContracts noted)
+    public ContractTable.Change[] PlanNote(CatalogContracts noted)
     {
         // Only a silo with a replica may begin the table.
         var isDue = !development.IsActive && !noted.HasRunProduction && (host is not null || noted.Version > 0);

@@ -25,7 +25,7 @@ namespace Orleans.Replication.Cluster.Contracts;
 [SuppressMessage("Design", "CA1001", Justification = "The semaphore has no handle, and grains may use it during the disposal.")]
 internal sealed partial class ContractCheck(
     IDeclaredContracts declared,
-    ContractNoting noting,
+    ContractRecorder noting,
     FormerSilos formerSilos,
     BreakPolicy policy,
     IOptions<RaftReplicationOptions> options,
@@ -48,7 +48,7 @@ internal sealed partial class ContractCheck(
     /// <summary>What the replica of this silo shows for a state. With a break, the build may still pass if there is no record.</summary>
     private readonly ConcurrentDictionary<StateAddress, bool> _hasBreak = [];
 
-    /// <summary>Held during each call of <see cref="ContractNoting"/> that asks the leader.</summary>
+    /// <summary>Held during each call of <see cref="ContractRecorder"/> that asks the leader.</summary>
     private readonly SemaphoreSlim _turn = new(1);
     private readonly TaskCompletionSource _wholeBuild = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private volatile bool _arePlainAdmitted;
@@ -79,7 +79,7 @@ internal sealed partial class ContractCheck(
         // Many classes take a moment, which the replicas need anyway to open.
         loops.Subscribe(lifecycle, "description of state contracts", ReplicationStages.BesideHost, DescribeAsync);
         lifecycle.Subscribe(nameof(ContractCheck), ReplicationStages.Accepted, _ => Task.CompletedTask, NoteAtStopAsync);
-        loops.Subscribe(lifecycle, "noting of state contracts", ReplicationStages.ContractNoting, RunAsync);
+        loops.Subscribe(lifecycle, "noting of state contracts", ReplicationStages.ContractRecorder, RunAsync);
         lifecycle.Subscribe("deferred state contracts", ReplicationStages.AfterStartupTasks, AdmitDeferredAsync);
 
         Task DescribeAsync(CancellationToken stopping) => Task.FromResult(declared.Describe(DescribedStates.Plain, stopping));
@@ -191,7 +191,7 @@ internal sealed partial class ContractCheck(
             await InTurnAsync(() => noting.TryNoteAsync(open, Refuses, cancellationToken), cancellationToken).ConfigureAwait(false);
 
         // The other silos and the clients must know of a new member before a record has it.
-        if (noting.ReplacedAt is { } replaced && NotedRules.MaxDelay - time.GetElapsedTime(replaced) is { Ticks: > 0 } rest)
+        if (noting.ReplacedAt is { } replaced && CatalogKeptRules.MaxDelay - time.GetElapsedTime(replaced) is { Ticks: > 0 } rest)
             await Task.Delay(rest, time, cancellationToken).ConfigureAwait(false);
         open.ForEach(own => _admitted[own.Address] = own);
         AddToFolder();

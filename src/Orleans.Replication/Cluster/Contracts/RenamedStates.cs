@@ -18,7 +18,7 @@ internal sealed class RenamedStates(IDeclaredContracts declared, DataRoutes rout
     /// <param name="added">States that the cluster has not noted.</param>
     /// <exception cref="ReplicationUnavailableException">The group <c>default</c> has not answered.</exception>
     public async Task<Dictionary<StateAddress, StateAddress>> FindAsync(
-        IReadOnlyList<DeclaredContract> added, NotedContracts noted, CancellationToken cancellationToken)
+        IReadOnlyList<DeclaredContract> added, CatalogContracts noted, CancellationToken cancellationToken)
     {
         Dictionary<StateAddress, StateAddress> found = [];
         if (added.Count == 0 || noted.States.Keys.All(declared.Has))
@@ -43,7 +43,7 @@ internal sealed class RenamedStates(IDeclaredContracts declared, DataRoutes rout
     }
 
     /// <summary>Leaves out a state that the catalog has forgotten, or has in another provider. Its data was given up.</summary>
-    private List<VanishedState> FindVanished(NotedContracts noted, CatalogContent catalog)
+    private List<VanishedState> FindVanished(CatalogContracts noted, CatalogContent catalog)
     {
         var ofLastBuild = folder?.ReadLastBuild() ?? [];
         return
@@ -65,7 +65,7 @@ internal sealed class RenamedStates(IDeclaredContracts declared, DataRoutes rout
         state.Provider.Contains('/', StringComparison.Ordinal) ? place == state.Provider : DataNames.KindOf(place) == DataNames.States;
 
     private sealed record VanishedState(
-        StateAddress Address, string Place, NotedContract Noted, IReadOnlyList<string> GrainClasses, bool WasInFolder)
+        StateAddress Address, string Place, CatalogContract Noted, IReadOnlyList<string> GrainClasses, bool WasInFolder)
     {
         /// <summary>Unrelated states often have one thing in common. For example, both are queues of strings.</summary>
         private const int MinSigns = 2;

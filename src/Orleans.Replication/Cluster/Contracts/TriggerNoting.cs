@@ -8,14 +8,14 @@ namespace Orleans.Replication.Cluster.Contracts;
 internal interface ITriggerIndexes
 {
     /// <summary>Returns the triggers that have an index in the replica of this silo. Sends no request.</summary>
-    IEnumerable<TriggerNote> ListLocal();
+    IEnumerable<TriggerRecord> ListLocal();
 
     /// <returns>True if a state waits; false if the index is complete and empty; null if that is unknown.</returns>
-    Task<bool?> HasWaitingAsync(TriggerNote trigger, CancellationToken cancellationToken);
+    Task<bool?> HasWaitingAsync(TriggerRecord trigger, CancellationToken cancellationToken);
 }
 
 /// <param name="MayWait">True if the trigger must be noted.</param>
-internal sealed record TriggerVerdict(TriggerNote Trigger, bool IsDeclared, bool MayWait)
+internal sealed record TriggerVerdict(TriggerRecord Trigger, bool IsDeclared, bool MayWait)
 {
     public bool IsDroppedEarly => MayWait && !IsDeclared;
 }
@@ -24,23 +24,23 @@ internal sealed record TriggerVerdict(TriggerNote Trigger, bool IsDeclared, bool
 internal sealed class TriggerNoting(
     IEnumerable<StateTrigger> declared, ITriggerIndexes indexes, IOptions<RaftReplicationOptions> options)
 {
-    public IReadOnlyList<TriggerNote> Declared { get; } =
-        [.. declared.Select(trigger => new TriggerNote(trigger.Index.GrainType, trigger.Index.StateName, trigger.Name)).Distinct()];
+    public IReadOnlyList<TriggerRecord> Declared { get; } =
+        [.. declared.Select(trigger => new TriggerRecord(trigger.Index.GrainType, trigger.Index.StateName, trigger.Name)).Distinct()];
 
     /// <summary>Returns the noted triggers that this build lacks, and does not give up.</summary>
-    public IEnumerable<TriggerNote> FindDropped(NotedContracts noted) =>
-        TriggerNote.AllIn(noted).Except(Declared).Where(trigger => !IsGivenUp(trigger));
+    public IEnumerable<TriggerRecord> FindDropped(CatalogContracts noted) =>
+        TriggerRecord.AllIn(noted).Except(Declared).Where(trigger => !IsGivenUp(trigger));
 
     /// <summary>Judges each trigger of these states that this build declares, or that the cluster knows.</summary>
     public async Task<List<TriggerVerdict>> JudgeAsync(
-        NotedContracts noted, IReadOnlyList<DeclaredContract> states, CancellationToken cancellationToken)
+        CatalogContracts noted, IReadOnlyList<DeclaredContract> states, CancellationToken cancellationToken)
     {
-        var notes = TriggerNote.AllIn(noted);
+        var notes = TriggerRecord.AllIn(noted);
         var all = Declared.Union(notes).Union(indexes.ListLocal()).Where(trigger => states.Any(state => trigger.IsOf(state.Address)));
         return [.. await Task.WhenAll(all.Select(JudgeOneAsync)).ConfigureAwait(false)];
 
         // The leader removes the note of a declared trigger when it sees an empty index.
-        async Task<TriggerVerdict> JudgeOneAsync(TriggerNote trigger)
+        async Task<TriggerVerdict> JudgeOneAsync(TriggerRecord trigger)
         {
             if (Declared.Contains(trigger))
                 return new(trigger, IsDeclared: true, MayWait: true);
@@ -51,5 +51,5 @@ internal sealed class TriggerNoting(
         }
     }
 
-    private bool IsGivenUp(TriggerNote trigger) => options.Value.CatalogChanges.Contains(trigger.Permit);
+    private bool IsGivenUp(TriggerRecord trigger) => options.Value.CatalogChanges.Contains(trigger.Permit);
 }

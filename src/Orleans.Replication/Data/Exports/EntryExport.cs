@@ -113,7 +113,7 @@ internal sealed class EntryExport(EntryReader reader, IServiceProvider? services
         return start with
         {
             Classes = await reader.ScanAsync(ReplicationGroups.Default, scan, cancellationToken)
-                .Select(record => TypeNameTable.ReadKey(record.Key.Span)).Where(pair => !NoteStore.IsNote(pair))
+                .Select(record => TypeNameTable.ReadKey(record.Key.Span)).Where(pair => !ShapeNameStore.IsNote(pair))
                 .ToListAsync(cancellationToken).ConfigureAwait(false),
         };
     }

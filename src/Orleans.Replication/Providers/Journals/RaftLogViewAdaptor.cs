@@ -38,7 +38,7 @@ internal sealed class RaftLogViewAdaptor<TView, TEvent>(
     private TView _view = initialState;
     private JournalPosition _position;
 
-    private (GrainId, string) Noted => (Services.GrainId, MemberNotes.OfJournal);
+    private (GrainId, string) Noted => (Services.GrainId, KnownShapeNames.OfJournal);
 
     // _seen: the index of the last change that this view contains. _noticed: the index of the last change that this activation was notified of.
     private long _seen;

@@ -7,16 +7,16 @@ namespace Orleans.Replication.Serialization.Contracts;
 
 /// <summary>The content of the <see cref="ContractTable"/> at one version.</summary>
 /// <param name="Version">The version of the last change; 0 before the first one.</param>
-internal sealed record NotedContracts(long Version, IReadOnlyDictionary<StateAddress, NotedContract> States)
+internal sealed record CatalogContracts(long Version, IReadOnlyDictionary<StateAddress, CatalogContract> States)
 {
-    public static readonly NotedContracts Empty = new(0, new Dictionary<StateAddress, NotedContract>());
+    public static readonly CatalogContracts Empty = new(0, new Dictionary<StateAddress, CatalogContract>());
 
     /// <summary>True if the table has the <see cref="ContractTable.ProductionNote"/>.</summary>
     public bool HasRunProduction { get; init; }
 }
 
 /// <summary>
-/// The state contracts, in the group <c>default</c>: a <see cref="NotedContract"/> for each state, and an empty header. Every
+/// The state contracts, in the group <c>default</c>: a <see cref="CatalogContract"/> for each state, and an empty header. Every
 /// change writes the header, and expects the version from which it was planned. So of two builds that start at once, the
 /// second one is compared with the first. <c>catalog forget</c> removes the records of a state.
 /// </summary>
@@ -31,10 +31,10 @@ internal sealed class ContractTable() : ProviderTable<ContractTable.Change[]>(Ta
     /// Notes that a production build has run in the cluster. It is never removed. Earlier releases take it for a state that they
     /// do not declare.
     /// </summary>
-    public static Change ProductionNote { get; } = new(KeyOf(Production), new NotedContract([0], [], default).Encode());
+    public static Change ProductionNote { get; } = new(KeyOf(Production), new CatalogContract([0], [], default).Encode());
 
     /// <summary>Creates the command <c>format | count | (key | record)*</c>. An empty record is a removal.</summary>
-    public static Command ToCommand(NotedContracts planned, IReadOnlyList<Change> changes)
+    public static Command ToCommand(CatalogContracts planned, IReadOnlyList<Change> changes)
     {
         var payload = FieldWriter.Record().Count(changes.Count);
         foreach (var (key, record) in changes)
@@ -47,7 +47,7 @@ internal sealed class ContractTable() : ProviderTable<ContractTable.Change[]>(Ta
 
     /// <summary>Reads the table linearizably.</summary>
     /// <exception cref="ReplicationException">The group has not answered.</exception>
-    public static async Task<NotedContracts> ReadAsync(IGroupClient group, CancellationToken cancellationToken)
+    public static async Task<CatalogContracts> ReadAsync(IGroupClient group, CancellationToken cancellationToken)
     {
         List<(ReadOnlyMemory<byte>, long, ReadOnlyMemory<byte>)> rows = [];
         await foreach (var page in group.ScanAsync(new(TableName), cancellationToken).ConfigureAwait(false))
@@ -56,18 +56,18 @@ internal sealed class ContractTable() : ProviderTable<ContractTable.Change[]>(Ta
     }
 
     /// <summary>Reads the table from the replica of this silo; empty without one that is in service.</summary>
-    public static NotedContracts ReadLocal(RaftGroup? replica)
+    public static CatalogContracts ReadLocal(RaftGroup? replica)
     {
         try
         {
             using var table = replica?.OpenSnapshot(TableName);
             return table is null
-                ? NotedContracts.Empty
+                ? CatalogContracts.Empty
                 : Collect(table.ScanRange(default, null).Select(row => (row.Key, row.Value.Version, row.Value.Value)));
         }
         catch (GroupUnavailableException)
         {
-            return NotedContracts.Empty;
+            return CatalogContracts.Empty;
         }
     }
 
@@ -90,7 +90,7 @@ internal sealed class ContractTable() : ProviderTable<ContractTable.Change[]>(Ta
     protected override bool Validate(in Change[] command, FieldReader key) =>
         key.Byte() == HeaderKey[0] && key.IsEnd && Array.TrueForAll(command, change =>
             change.Key.Span.SequenceEqual(KeyOf(ReadKey(change.Key.Span)))
-            && (change.Record.IsEmpty || NotedContract.Decode(change.Record).Served.Count > 0));
+            && (change.Record.IsEmpty || CatalogContract.Decode(change.Record).Served.Count > 0));
 
     protected override CommandOutcome Apply(in Change[] command, in CommandContext context, IStateTransaction state)
     {
@@ -115,22 +115,22 @@ internal sealed class ContractTable() : ProviderTable<ContractTable.Change[]>(Ta
         return new(reader.Text(), reader.Text(), reader.Text());
     }
 
-    private static NotedContracts Collect(IEnumerable<(ReadOnlyMemory<byte> Key, long Version, ReadOnlyMemory<byte> Value)> rows)
+    private static CatalogContracts Collect(IEnumerable<(ReadOnlyMemory<byte> Key, long Version, ReadOnlyMemory<byte> Value)> rows)
     {
         var version = 0L;
-        var states = new Dictionary<StateAddress, NotedContract>();
+        var states = new Dictionary<StateAddress, CatalogContract>();
         foreach (var row in rows)
         {
             if (row.Key.Span.SequenceEqual(HeaderKey))
                 version = row.Version;
             else
-                states[ReadKey(row.Key.Span)] = NotedContract.Decode(row.Value);
+                states[ReadKey(row.Key.Span)] = CatalogContract.Decode(row.Value);
         }
 
         var hasRunProduction = states.Remove(Production);
         return new(version, states) { HasRunProduction = hasRunProduction };
     }
 
-    /// <param name="Record">An encoded <see cref="NotedContract"/>; empty to remove the key.</param>
+    /// <param name="Record">An encoded <see cref="CatalogContract"/>; empty to remove the key.</param>
     internal readonly record struct Change(ReadOnlyMemory<byte> Key, ReadOnlyMemory<byte> Record);
 }

@@ -8,7 +8,7 @@ namespace Orleans.Replication.Serialization.TypeNames;
 
 /// <summary>
 /// Each pair of class name and alias that a release of the application has had. The key is <c>name | alias</c>, and the
-/// record is empty. Pairs are only added. Only the group <c>default</c> has any. The <see cref="NoteStore"/> adds pairs
+/// record is empty. Pairs are only added. Only the group <c>default</c> has any. The <see cref="ShapeNameStore"/> adds pairs
 /// whose name no class can have.
 /// </summary>
 internal sealed class TypeNameTable() : ProviderTable<IReadOnlyList<TypeAlias>>(TableName), IRemoteTable

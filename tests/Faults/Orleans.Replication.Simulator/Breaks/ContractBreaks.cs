@@ -19,7 +19,7 @@ internal static class ContractBreaks
             Of(nameof(ChangedClasses.A_build_that_will_be_refused_runs_no_operation_while_it_leads))),
         new("contracts: one sign makes a rename", VanishedState, "CountSigns", nameof(AllSigns),
             Of(nameof(ChangedClasses.A_silo_may_swap_features_that_share_only_a_type_of_the_framework))),
-        new("contracts: a write looks only after a read", typeof(NotedRules), nameof(NotedRules.MayHaveOtherMembers), nameof(Never),
+        new("contracts: a write looks only after a read", typeof(CatalogKeptRules), nameof(CatalogKeptRules.MayHaveOtherMembers), nameof(Never),
             $"{nameof(Rollbacks)}.{nameof(Rollbacks.A_form_keeps_the_new_member_on_a_silo_without_a_replica)}.State"),
     ];
 

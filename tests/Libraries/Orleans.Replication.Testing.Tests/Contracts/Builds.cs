@@ -88,7 +88,7 @@ public sealed class Builds : IDisposable
     /// <summary>Returns what a cluster knows of the members after these builds have served, in this order.</summary>
     internal static MemberHistory HistoryAfter(params ContractSet[] builds)
     {
-        NotedContract? noted = null;
+        CatalogContract? noted = null;
         foreach (var build in builds)
         {
             var verdict = ContractRules.Judge(new(build, build.States[Address], Address.Provider), noted, permits: []);

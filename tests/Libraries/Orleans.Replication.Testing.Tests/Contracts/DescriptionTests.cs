@@ -107,7 +107,7 @@ public sealed class DescriptionTests(Builds builds) : IClassFixture<Builds>, IDi
     public void Many_instances_of_a_generic_class_that_does_not_nest_itself_are_all_described() =>
         Assert.Equal(1 + 7 + (7 * 7) + (7 * 7 * 6), builds.Describe(Builds.Json, typeof(Book)).Types.Count());
 
-    private static NotedContracts Noted(IHost host) =>
+    private static CatalogContracts Noted(IHost host) =>
         ContractTable.ReadLocal(host.Services.GetRequiredService<IReplicationHost>().GetGroup(ReplicationGroups.Default));
 
     private static IKeeper KeeperOf(IHost host) => host.Services.GetRequiredService<IGrainFactory>().GetGrain<IKeeper>("ann");

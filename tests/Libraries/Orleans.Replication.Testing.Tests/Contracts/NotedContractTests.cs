@@ -9,7 +9,7 @@ public sealed class NotedContractTests(Builds builds) : IClassFixture<Builds>
 {
     private const string? Safe = null;
 
-    private NotedContract? _noted;
+    private CatalogContract? _noted;
 
     internal enum Tier
     {
@@ -68,7 +68,8 @@ public sealed class NotedContractTests(Builds builds) : IClassFixture<Builds>
 
         Serve(whole, removing);
         Assert.Equal((null, null), (Judge(whole).Break, Judge(whole).Returned));
-        _noted = _noted! with { Packed = NotedContract.Pack(ContractText.Parse(ContractText.WithoutRemarks(ContractText.Write(_noted.Unpack()!)))) };
+        _noted = _noted!
+            with { Packed = CatalogContract.Pack(ContractText.Parse(ContractText.WithoutRemarks(ContractText.Write(_noted.Unpack()!)))) };
         Assert.Equal((null, "'After.Gold'"), (Judge(whole).Break, Judge(whole).Returned));
     }
 
@@ -155,7 +156,7 @@ public sealed class NotedContractTests(Builds builds) : IClassFixture<Builds>
     private void Serve(params ContractSet[] inOrder)
     {
         foreach (var build in inOrder)
-            _noted = NotedContract.Decode(ContractRules.Next(Judge(build), permits: [], int.MaxValue).Encode());
+            _noted = CatalogContract.Decode(ContractRules.Next(Judge(build), permits: [], int.MaxValue).Encode());
     }
 
     private void AssertVerdict(string? expected, ContractSet build)

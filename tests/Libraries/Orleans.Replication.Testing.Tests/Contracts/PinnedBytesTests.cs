@@ -92,7 +92,7 @@ public sealed partial class PinnedBytesTests(Builds builds) : IClassFixture<Buil
         var sessions = builds.Services.GetRequiredService<SerializerSessionPool>();
         var layouts = new LayoutWriter(sessions, builds.Services.GetRequiredService<TypeConverter>(), () => []);
         var shape = WireShape.Of(type, sessions.CodecProvider);
-        var note = HashOf(MemberNote.Of(shape, type)?.Text ?? "");
+        var note = HashOf(ShapeNames.Of(shape, type)?.Text ?? "");
         var layout = HashOf(Convert.ToHexString(layouts.Describe(type, typeof(int), []).Encode()));
         var camelCase = Contract(Builds.Json, settings =>
         {

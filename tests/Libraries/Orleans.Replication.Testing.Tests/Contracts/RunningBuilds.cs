@@ -21,7 +21,7 @@ namespace Orleans.Replication.Testing.Tests.Contracts;
 /// The real serializers of the builds <c>Before</c>, <c>After</c> and <c>Later</c>, without <c>StrictGrains</c>. As in
 /// <see cref="Builds"/>, these three words count as the same in the name of a class. Not thread-safe.
 /// </summary>
-public sealed class RunningBuilds : IDisposable, INoteStore, ILogger
+public sealed class RunningBuilds : IDisposable, IShapeNameStore, ILogger
 {
     public static readonly string[] Names = ["Before", "After", "Later"];
 
@@ -40,7 +40,7 @@ public sealed class RunningBuilds : IDisposable, INoteStore, ILogger
     /// <summary>How often a read has asked the cluster for the contracts.</summary>
     public int Questions { get; private set; }
 
-    bool INoteStore.IsRemote => false;
+    bool IShapeNameStore.IsRemote => false;
 
     public void Dispose()
     {
@@ -146,10 +146,10 @@ public sealed class RunningBuilds : IDisposable, INoteStore, ILogger
         return await KeeperOf(format, typeof(T), rules: null!).FindAsync(record, value, state: default, default);
     }
 
-    Task<IReadOnlyList<string>> INoteStore.ReadAsync(string grainType, string stateName) =>
+    Task<IReadOnlyList<string>> IShapeNameStore.ReadAsync(string grainType, string stateName) =>
         Task.FromResult<IReadOnlyList<string>>([.. _notes.Where(one => one.GrainType == grainType).Select(one => one.Note)]);
 
-    void INoteStore.Add(string grainType, string stateName, string note) => _notes.Add((grainType, note));
+    void IShapeNameStore.Add(string grainType, string stateName, string note) => _notes.Add((grainType, note));
 
     IDisposable? ILogger.BeginScope<TState>(TState state) => null;
 
@@ -214,7 +214,7 @@ public sealed class RunningBuilds : IDisposable, INoteStore, ILogger
 
     private ServiceProvider CreateBinary(string build) => new ServiceCollection().AddLogging().AddSerializer()
         .AddSingleton<BuildCheck>()
-        .AddSingleton(new MemberNotes(this, new Strictness(isStrict: false, this), TimeProvider.System, this))
+        .AddSingleton(new KnownShapeNames(this, new Strictness(isStrict: false, this), TimeProvider.System, this))
         .AddSingleton(services => new ProviderValues(
             new OrleansGrainStorageSerializer(services.GetRequiredService<Serializer>()), new RenamedTypes(services), usesStreams: true))
         .PostConfigure<TypeManifestOptions>(manifest =>

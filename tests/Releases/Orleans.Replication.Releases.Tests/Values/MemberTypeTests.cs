@@ -101,7 +101,7 @@ public sealed class MemberTypeTests(ValuesSilo shared)
         var grain = _silo.Grains.GetGrain<IShapeGrain<Holder<int>>>("noted");
         await grain.Write(new() { Price = 100 });
         using var limit = new CancellationTokenSource(TimeSpan.FromMinutes(1));
-        while (await _silo.Get<INoteStore>().ReadAsync(grain.GetGrainId().Type.ToString()!, "state") is [])
+        while (await _silo.Get<IShapeNameStore>().ReadAsync(grain.GetGrainId().Type.ToString()!, "state") is [])
             await Task.Delay(10, limit.Token);
 
         var start = File.ReadLines(await _silo.ExportAsync("noted")).First();

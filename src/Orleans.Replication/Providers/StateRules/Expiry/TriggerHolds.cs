@@ -50,7 +50,7 @@ internal sealed class TriggerHolds(IReplicationHost host, SiloRules silos)
 
         var reason = noted.Contains(lacking) && !declared.Contains(lacking)
             ? $"states may wait for the trigger '{lacking}', which no silo declares. Declare it again, or add "
-                + $"'{new TriggerNote("", "", lacking).Permit}' to {nameof(RaftReplicationOptions.CatalogChanges)} to give its calls up"
+                + $"'{new TriggerRecord("", "", lacking).Permit}' to {nameof(RaftReplicationOptions.CatalogChanges)} to give its calls up"
             : $"the index of the trigger '{lacking}' is incomplete. 'indexes' shows why";
         return new(group, complete, $"It is paused, because {reason}.");
     }
@@ -61,7 +61,7 @@ internal sealed class TriggerHolds(IReplicationHost host, SiloRules silos)
         index.Phase == IndexPhase.Ready && !table.Scan(index.Keys.Skipped([])).Any();
 
     private IEnumerable<string> FindNoted(StateSource source) =>
-        from note in TriggerNote.AllIn(ContractTable.ReadLocal(host.GetGroup(ReplicationGroups.Default)))
+        from note in TriggerRecord.AllIn(ContractTable.ReadLocal(host.GetGroup(ReplicationGroups.Default)))
         where note.GrainType == source.GrainType.ToString() && note.StateName == source.StateName
         select note.Name;
 }

@@ -15,12 +15,12 @@ internal sealed class TriggerIndexes(DataRoutes routes, [SiloClock] TimeProvider
 {
     private static readonly TimeSpan Limit = TimeSpan.FromSeconds(5);
 
-    public IEnumerable<TriggerNote> ListLocal()
+    public IEnumerable<TriggerRecord> ListLocal()
     {
         try
         {
             var main = host?.Groups.FirstOrDefault(group => group.Name == ReplicationGroups.Default);
-            return main is null ? [] : [.. IndexHeader.AllIn(main.GetReader(IndexTable.TableName)).Select(NoteOf).OfType<TriggerNote>()];
+            return main is null ? [] : [.. IndexHeader.AllIn(main.GetReader(IndexTable.TableName)).Select(NoteOf).OfType<TriggerRecord>()];
         }
         catch (GroupUnavailableException)
         {
@@ -28,7 +28,7 @@ internal sealed class TriggerIndexes(DataRoutes routes, [SiloClock] TimeProvider
         }
     }
 
-    public async Task<bool?> HasWaitingAsync(TriggerNote trigger, CancellationToken cancellationToken)
+    public async Task<bool?> HasWaitingAsync(TriggerRecord trigger, CancellationToken cancellationToken)
     {
         using var deadline = new CancellationTokenSource(Limit, time);
         using var either = CancellationTokenSource.CreateLinkedTokenSource(deadline.Token, cancellationToken);
@@ -44,11 +44,11 @@ internal sealed class TriggerIndexes(DataRoutes routes, [SiloClock] TimeProvider
         }
     }
 
-    private static TriggerNote? NoteOf(IndexHeader header) => StateTrigger.NameIn(header.Name) is { } name
+    private static TriggerRecord? NoteOf(IndexHeader header) => StateTrigger.NameIn(header.Name) is { } name
         ? new(header.Source.GrainType.ToString()!, header.Source.StateName, name)
         : null;
 
-    private async Task<bool?> ReadAsync(TriggerNote trigger, CancellationToken cancellationToken)
+    private async Task<bool?> ReadAsync(TriggerRecord trigger, CancellationToken cancellationToken)
     {
         var key = new IndexKeys(StateTrigger.IndexPrefix + trigger.Name).Header;
         var main = routes.ClientOf(ReplicationGroups.Default);

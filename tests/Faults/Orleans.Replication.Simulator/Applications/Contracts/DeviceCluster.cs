@@ -72,7 +72,7 @@ internal sealed class DeviceCluster(Simulation sim, Deployment deployment)
         sim.Require(status == "Active", $"The device is {status}.");
     }
 
-    public static Task<NotedContracts> ReadNotedAsync(Node node) => node.CallAsync(services => ContractTable.ReadAsync(
+    public static Task<CatalogContracts> ReadNotedAsync(Node node) => node.CallAsync(services => ContractTable.ReadAsync(
         services.GetRequiredService<DataRoutes>().ClientOf(ReplicationGroups.Default), CancellationToken.None));
 
     public void RequireWarnings(int expected, string words = "would misread")

@@ -19,7 +19,7 @@ internal enum JobKind
     FeedKeeper,
     ExpiryKeeper,
     MemberRules,
-    TriggerNoteKeeper,
+    TriggerRecorder,
     ReplacementKeeper,
     CollectionSweeper,
     ReadLeaseSweeper,
@@ -80,7 +80,7 @@ internal static class StuckJobs
                     services => GroupOf(services).ProposeAsync(MemberRulesTable.Write("gone", []), default).AsTask());
                 refusal.Table = MemberRulesTable.TableName;
                 return "former member gone";
-            case JobKind.TriggerNoteKeeper:
+            case JobKind.TriggerRecorder:
                 await world.Deployment.RestartAsync(WithFarDeadline());
                 await world.Sim.Delay(Seconds(30));
                 refusal.Table = ContractTable.TableName;

@@ -61,7 +61,7 @@ public sealed class AccessCluster : IAsyncLifetime
         if (timeOfRequests is not null)
             builder.Services.AddSingleton(services => ActivatorUtilities.CreateInstance<AccessClient>(services, timeOfRequests));
         if (!notesMembers)
-            builder.Services.RemoveAll<MemberNotes>();
+            builder.Services.RemoveAll<KnownShapeNames>();
         var host = builder.Build();
         _clients.Add(host);
         await host.StartInTimeAsync();

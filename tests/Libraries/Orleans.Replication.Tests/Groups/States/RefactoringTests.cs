@@ -162,15 +162,15 @@ public sealed class RefactoringTests(RefactoringTests.Silo silo) : IClassFixture
     [Fact]
     public async Task Notes_are_limited_with_a_warning()
     {
-        var store = silo.Services(0).GetRequiredService<INoteStore>();
-        for (var i = 0; i <= NoteStore.MaxNotesOfType; i++)
+        var store = silo.Services(0).GetRequiredService<IShapeNameStore>();
+        for (var i = 0; i <= ShapeNameStore.MaxNotesOfType; i++)
             store.Add(_grain.Type.ToString()!, "stock", $"{{i|}} Member{i} ");
         for (var i = 0; i < 100; i++)
             Write(new Plain(10, 3), StateKey.Encode(_grain, $"made-{i}"));
 
         await Wait.UntilAsync(
             "the limit is logged", () => Task.FromResult(silo.Log.Of(LogLevel.Warning, "The limits are").Any()));
-        Assert.Equal(NoteStore.MaxNotesOfType, (await NotesAsync(silo.Services(0), _grain, NoteStore.MaxNotesOfType)).Count);
+        Assert.Equal(ShapeNameStore.MaxNotesOfType, (await NotesAsync(silo.Services(0), _grain, ShapeNameStore.MaxNotesOfType)).Count);
         Assert.Single(silo.Log.Of(LogLevel.Warning, "state names of one grain type"));
     }
 
@@ -181,7 +181,7 @@ public sealed class RefactoringTests(RefactoringTests.Silo silo) : IClassFixture
     {
         IReadOnlyList<string> notes = [];
         await Wait.UntilAsync("the members are noted", async () =>
-            (notes = await services.GetRequiredService<INoteStore>().ReadAsync(grain.Type.ToString()!, name)).Count >= count);
+            (notes = await services.GetRequiredService<IShapeNameStore>().ReadAsync(grain.Type.ToString()!, name)).Count >= count);
         return notes;
     }
 
@@ -202,7 +202,7 @@ public sealed class RefactoringTests(RefactoringTests.Silo silo) : IClassFixture
 
     private async Task NoteAsync(string note) =>
         await silo[0].Group.ProposeAsync(
-            TypeNameTable.Add([new(NoteStore.NameOf(_grain.Type.ToString()!, "stock"), note)]), Cancelled);
+            TypeNameTable.Add([new(ShapeNameStore.NameOf(_grain.Type.ToString()!, "stock"), note)]), Cancelled);
 
     private T Read<T>(byte[] record) =>
         silo.Services(0).GetRequiredService<StateSerializer<T>>().Deserialize(new(record), StateKey.Encode(_grain, "stock"));

@@ -7,7 +7,7 @@ namespace Orleans.Replication.Serialization.Shapes;
 /// <param name="shape">The text of the <see cref="WireShape"/>.</param>
 /// <param name="names">One for each member, in the order of <see cref="WireShape.Objects"/>, with commas between them.</param>
 /// <param name="className">Empty for the declared type of a state, whose name no record has.</param>
-internal sealed class MemberNote(string shape, string names, string className)
+internal sealed class ShapeNames(string shape, string names, string className)
 {
     /// <summary>Stamps are above all letters of shapes. Earlier releases read one like the letter of an unknown kind.</summary>
     public const byte FirstStamp = 0x80;
@@ -24,7 +24,7 @@ internal sealed class MemberNote(string shape, string names, string className)
     public string Text { get; } = $"{shape} {names} {className}";
 
     /// <returns>Null if no member has a name, as in a list of numbers.</returns>
-    public static MemberNote? Of(WireShape shape, Type? named)
+    public static ShapeNames? Of(WireShape shape, Type? named)
     {
         var objects = shape.Objects();
         var names = from one in objects
@@ -34,7 +34,7 @@ internal sealed class MemberNote(string shape, string names, string className)
     }
 
     /// <returns>Null for a text in another format.</returns>
-    public static MemberNote? Parse(string text) =>
+    public static ShapeNames? Parse(string text) =>
         text.Split(' ', 3) is [var shape, var names, var className] ? new(shape, names, className) : null;
 
     /// <summary>Returns the name of a class that stays when it is renamed, if it has an alias.</summary>
@@ -50,7 +50,7 @@ internal sealed class MemberNote(string shape, string names, string className)
     /// <summary>
     /// Parses the one shape of some notes. Each of its objects gets their names in <see cref="WireShape.Named"/>.
     /// </summary>
-    public static WireShape Combine(List<MemberNote> notes)
+    public static WireShape Combine(List<ShapeNames> notes)
     {
         var parsed = WireShape.Parse(notes[0].Shape);
         notes.ForEach(note => note.AddTo(parsed));

@@ -15,7 +15,7 @@ namespace Orleans.Replication.Cluster.Contracts;
 /// <see cref="ContractCheck"/> decides when, and calls one method that asks the leader at a time.
 /// </summary>
 /// <param name="host">Null on a silo without a replica.</param>
-internal sealed partial class ContractNoting(
+internal sealed partial class ContractRecorder(
     IDeclaredContracts declared,
     DataRoutes routes,
     TriggerNoting triggers,
@@ -35,7 +35,7 @@ internal sealed partial class ContractNoting(
     private readonly RecordSearch _records = new(routes, time);
     private readonly HashSet<StateAddress> _reported = [];
     private readonly HashSet<StateAddress> _warnedOfReturn = [];
-    private readonly HashSet<TriggerNote> _warnedOfTriggers = [];
+    private readonly HashSet<TriggerRecord> _warnedOfTriggers = [];
 
     /// <summary>A start judges several times, and most states have the same record each time.</summary>
     private readonly ConcurrentDictionary<StateAddress, ContractVerdict> _verdicts = [];
@@ -50,7 +50,7 @@ internal sealed partial class ContractNoting(
     public IReadOnlyList<StateAddress> Waived => [.. _waived.Keys];
 
     /// <summary>The contracts in the replica of this silo; none without a replica.</summary>
-    public NotedContracts Local => ContractTable.ReadLocal(Replica);
+    public CatalogContracts Local => ContractTable.ReadLocal(Replica);
 
     public bool HasLeader => Group.HasLeader;
 
@@ -77,7 +77,7 @@ internal sealed partial class ContractNoting(
     }
 
     /// <summary>True if a contract that has not served has a break. Assumes that each state has records.</summary>
-    public bool HasBreak(DeclaredContract own, NotedContracts noted) =>
+    public bool HasBreak(DeclaredContract own, CatalogContracts noted) =>
         !ContractRules.HasServed(noted.States.GetValueOrDefault(own.Address), own.Hash)
         && FindRefused(AddBreaks(Judge([own], noted), triggers.FindDropped(noted))).Count > 0;
 
@@ -179,7 +179,7 @@ internal sealed partial class ContractNoting(
             _waived.Remove(address);
     }
 
-    private static List<ContractVerdict> AddBreaks(List<ContractVerdict> verdicts, IEnumerable<TriggerNote> dropped) =>
+    private static List<ContractVerdict> AddBreaks(List<ContractVerdict> verdicts, IEnumerable<TriggerRecord> dropped) =>
         dropped.Aggregate(verdicts, (all, trigger) => all.ConvertAll(trigger.Judge));
 
     /// <returns>True if the break is noted, or if another build has become current.</returns>
@@ -193,7 +193,7 @@ internal sealed partial class ContractNoting(
     }
 
     /// <returns>False if the table has changed since it was read.</returns>
-    private async Task<bool> TryWriteAsync(NotedContracts noted, List<ContractTable.Change> changes, CancellationToken cancellationToken)
+    private async Task<bool> TryWriteAsync(CatalogContracts noted, List<ContractTable.Change> changes, CancellationToken cancellationToken)
     {
         var command = ContractTable.ToCommand(noted, changes);
         return (await Group.ProposeAsync(command, cancellationToken).ConfigureAwait(false)).Status == CommandStatus.Ok;
@@ -202,12 +202,12 @@ internal sealed partial class ContractNoting(
     private List<DeclaredContract> Unnoted(IEnumerable<DeclaredContract> states) =>
         [.. states.Where(own => _noted?.Contains(own.Address) != true)];
 
-    private List<ContractVerdict> Judge(IEnumerable<DeclaredContract> states, NotedContracts noted) =>
+    private List<ContractVerdict> Judge(IEnumerable<DeclaredContract> states, CatalogContracts noted) =>
         [.. states.Select(own => Judge(own, noted.States.GetValueOrDefault(own.Address)))];
 
-    private ContractVerdict Judge(DeclaredContract own, NotedContract? noted)
+    private ContractVerdict Judge(DeclaredContract own, CatalogContract? noted)
     {
-        if (!_verdicts.TryGetValue(own.Address, out var verdict) || !NotedContract.AreSame(verdict.Noted, noted))
+        if (!_verdicts.TryGetValue(own.Address, out var verdict) || !CatalogContract.AreSame(verdict.Noted, noted))
             _verdicts[own.Address] = verdict = ContractRules.Judge(own, noted, Permits);
         return verdict;
     }
@@ -220,7 +220,7 @@ internal sealed partial class ContractNoting(
         return broken.FindAll(verdict => verdict.IsOutdated || !inFolder.Contains(verdict.Own.Hash));
     }
 
-    private async Task<(NotedContracts Noted, List<ContractVerdict> Verdicts, List<TriggerVerdict> Triggers)> JudgeAsync(
+    private async Task<(CatalogContracts Noted, List<ContractVerdict> Verdicts, List<TriggerVerdict> Triggers)> JudgeAsync(
         IReadOnlyList<DeclaredContract> states, bool mayRefuse, CancellationToken cancellationToken)
     {
         var noted = await ContractTable.ReadAsync(Group, cancellationToken).ConfigureAwait(false);
@@ -248,7 +248,7 @@ internal sealed partial class ContractNoting(
     }
 
     private async Task<List<ContractVerdict>> AddRenamesAsync(
-        List<ContractVerdict> verdicts, NotedContracts noted, CancellationToken cancellationToken)
+        List<ContractVerdict> verdicts, CatalogContracts noted, CancellationToken cancellationToken)
     {
         var added = verdicts.Where(one => one.Noted is null && !Permits.Contains(one.Own.Permit)).Select(one => one.Own);
         var renamed = await Renames.FindAsync([.. added], noted, cancellationToken).ConfigureAwait(false);
@@ -258,9 +258,9 @@ internal sealed partial class ContractNoting(
     }
 
     /// <summary>Returns the changes that fit into one command, and warns of the open breaks.</summary>
-    private List<PlannedNote> Plan(IEnumerable<ContractVerdict> verdicts)
+    private List<PlannedContract> Plan(IEnumerable<ContractVerdict> verdicts)
     {
-        List<PlannedNote> planned = [];
+        List<PlannedContract> planned = [];
         var left = MaxBytes;
         foreach (var verdict in verdicts)
         {
@@ -270,7 +270,7 @@ internal sealed partial class ContractNoting(
                 LogBreak(ContractRules.Describe(address, open, Permits.Count + _reported.Count - 1));
             if (verdict.Returned is not null && _warnedOfReturn.Add(address))
                 LogReturned(address, verdict.Returned);
-            if (NotedContract.AreSame(next, verdict.Noted))
+            if (CatalogContract.AreSame(next, verdict.Noted))
                 continue;
             var change = new ContractTable.Change(ContractTable.KeyOf(address), next.Encode());
             left -= change.Key.Length + change.Record.Length + (2 * sizeof(int));
@@ -285,7 +285,7 @@ internal sealed partial class ContractNoting(
     }
 
     /// <summary>Returns the changes of the notes of triggers, and warns of each trigger that this build drops too early.</summary>
-    private List<ContractTable.Change> Plan(List<TriggerVerdict> verdicts, NotedContracts noted)
+    private List<ContractTable.Change> Plan(List<TriggerVerdict> verdicts, CatalogContracts noted)
     {
         foreach (var verdict in verdicts.Where(one => one.IsDroppedEarly && _warnedOfTriggers.Add(one.Trigger)))
             LogBreak(verdict.Trigger.DescribeDropped());
@@ -313,5 +313,5 @@ internal sealed partial class ContractNoting(
     [LoggerMessage(Level = LogLevel.Debug, Message = "The state contracts of this build could not be noted yet.")]
     private partial void LogRetry(Exception exception);
 
-    private sealed record PlannedNote(StateAddress Address, ContractTable.Change Change);
+    private sealed record PlannedContract(StateAddress Address, ContractTable.Change Change);
 }

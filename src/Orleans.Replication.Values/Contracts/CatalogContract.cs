@@ -12,7 +12,7 @@ internal sealed record OpenBreak(long Build, string Permit, string Text);
 /// <summary>What the cluster has noted of one state.</summary>
 /// <param name="Served">The hashes of the contracts that have served. The last one is current.</param>
 /// <param name="Packed">The text of the current contract with its retired members, compressed.</param>
-internal sealed record NotedContract(IReadOnlyList<long> Served, IReadOnlyList<OpenBreak> Breaks, ReadOnlyMemory<byte> Packed)
+internal sealed record CatalogContract(IReadOnlyList<long> Served, IReadOnlyList<OpenBreak> Breaks, ReadOnlyMemory<byte> Packed)
 {
     private const int MaxTextBytes = 16 << 20;
 
@@ -21,7 +21,7 @@ internal sealed record NotedContract(IReadOnlyList<long> Served, IReadOnlyList<O
     /// <summary>The break of the current contract; null if it has none.</summary>
     public OpenBreak? Break => Breaks.FirstOrDefault(open => open.Build == Current);
 
-    public static bool AreSame(NotedContract? one, NotedContract? other) => one is null || other is null
+    public static bool AreSame(CatalogContract? one, CatalogContract? other) => one is null || other is null
         ? one == other
         : one.Served.SequenceEqual(other.Served) && one.Breaks.SequenceEqual(other.Breaks)
             && one.Packed.Span.SequenceEqual(other.Packed.Span);
@@ -35,7 +35,7 @@ internal sealed record NotedContract(IReadOnlyList<long> Served, IReadOnlyList<O
     }
 
     /// <summary>Reads <c>format | count | hash* | count | (hash | permit | text)* | packed</c>.</summary>
-    public static NotedContract Decode(ReadOnlyMemory<byte> record)
+    public static CatalogContract Decode(ReadOnlyMemory<byte> record)
     {
         var reader = FieldReader.Record(record);
         var served = new long[reader.Count()];

@@ -20,7 +20,7 @@ namespace Orleans.Replication.Cluster.Contracts;
 /// changes a contract waits for <see cref="MaxDelay"/> before it stores anything.
 /// </remarks>
 /// <param name="services">The groups exist only after replication has started, and their tables use this class.</param>
-internal sealed partial class NotedRules(
+internal sealed partial class CatalogKeptRules(
     IServiceProvider services, IOptions<RaftReplicationOptions> options, [SiloClock] TimeProvider time, ILoggerFactory loggers) : IKeptRules
 {
     /// <summary>How long a contract is used after it was read. The replica that it was read from may lag by this time too.</summary>
@@ -131,7 +131,7 @@ internal sealed partial class NotedRules(
         lock (entry)
         {
             if (record.Version > (entry.Contract?.Version ?? 0))
-                entry.Contract = new(record.Version, NotedContract.Decode(record.Value).Unpack(), entry.Address);
+                entry.Contract = new(record.Version, CatalogContract.Decode(record.Value).Unpack(), entry.Address);
         }
     }
 

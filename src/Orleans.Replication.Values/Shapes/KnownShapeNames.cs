@@ -10,8 +10,8 @@ using Orleans.Replication.Serialization.Classes;
 
 namespace Orleans.Replication.Serialization.Shapes;
 
-/// <summary>Where the cluster keeps the text of each <see cref="MemberNote"/>.</summary>
-internal interface INoteStore
+/// <summary>Where the cluster keeps the text of each <see cref="ShapeNames"/>.</summary>
+internal interface IShapeNameStore
 {
     /// <summary>True in a process without a replica. It needs a request for each read, and never leads a group.</summary>
     bool IsRemote { get; }
@@ -28,8 +28,8 @@ internal interface INoteStore
 /// Notes belong to a grain type and a state name, because unrelated classes have equal shapes. Thread-safe.
 /// </summary>
 /// <remarks>The cache lives as long as the process. Names can be made at run time, so their number is limited.</remarks>
-internal sealed partial class MemberNotes(
-    INoteStore store, Strictness strictness, [SiloClock] TimeProvider time, ILogger logger)
+internal sealed partial class KnownShapeNames(
+    IShapeNameStore store, Strictness strictness, [SiloClock] TimeProvider time, ILogger logger)
 {
     /// <summary>A journal has no state name, so the members of its events are noted under this one.</summary>
     public const string OfJournal = "(events)";
@@ -73,8 +73,8 @@ internal sealed partial class MemberNotes(
     /// Returns a stored shape that the class does not have in this build, with its names; null if it has no note.
     /// </summary>
     /// <param name="key">Starts with a <see cref="StateKey"/>, or is empty.</param>
-    /// <param name="className">See <see cref="MemberNote.ClassName"/>.</param>
-    /// <param name="recorded">What the record has for it: the text, or the <see cref="MemberNote.Stamp"/>.</param>
+    /// <param name="className">See <see cref="ShapeNames.ClassName"/>.</param>
+    /// <param name="recorded">What the record has for it: the text, or the <see cref="ShapeNames.Stamp"/>.</param>
     public WireShape? Find(ReadOnlySpan<byte> key, string className, string recorded)
     {
         if (key.IsEmpty || FindScope(key) is not { } scope)
@@ -171,7 +171,7 @@ internal sealed partial class MemberNotes(
             var texts = await store.ReadAsync(scope.GrainType, scope.StateName).ConfigureAwait(false);
             foreach (var text in texts.Where(text => !scope.Stored.ContainsKey(text)))
             {
-                if (MemberNote.Parse(text) is { } note)
+                if (ShapeNames.Parse(text) is { } note)
                     scope.Stored[text] = note;
             }
         }
@@ -187,7 +187,7 @@ internal sealed partial class MemberNotes(
             && note.Text != own.Note.Text);
         if (scope.Stored.ContainsKey(own.Note.Text) || others.ToList() is not [_, ..] notes)
             return null;
-        var swap = MemberNote.Combine(notes).Objects().Zip(own.Shape.Objects(), MovedMembers.Find)
+        var swap = ShapeNames.Combine(notes).Objects().Zip(own.Shape.Objects(), MovedMembers.Find)
             .Aggregate(default(Misreading), Misreading.Graver);
         if (swap is not null && !IsRefused(scope, swap))
             Report(scope, swap);
@@ -195,7 +195,7 @@ internal sealed partial class MemberNotes(
     }
 
     /// <summary>A refused class is not noted, so that it stays refused.</summary>
-    private async Task AddAsync(Usage use, MemberNote note)
+    private async Task AddAsync(Usage use, ShapeNames note)
     {
         if (!IsRefused(use.Scope, await use.Swap.ConfigureAwait(false)) && !use.Scope.Stored.ContainsKey(note.Text))
             store.Add(use.Scope.GrainType, use.Scope.StateName, note.Text);
@@ -208,11 +208,11 @@ internal sealed partial class MemberNotes(
     private partial void LogTooManyNames(string state, int names, int grainTypes);
 
     /// <summary>A class of this build, as the declared type of a state or as a type that a value names.</summary>
-    internal sealed class OwnClass(WireShape shape, MemberNote note)
+    internal sealed class OwnClass(WireShape shape, ShapeNames note)
     {
         public WireShape Shape => shape;
 
-        public MemberNote Note => note;
+        public ShapeNames Note => note;
 
         /// <summary>Saves the lookups for a class that only one state uses.</summary>
         public Usage? FirstUse { get; set; }
@@ -248,7 +248,7 @@ internal sealed partial class MemberNotes(
         {
             var notes = scope.All.Where(note => note.ClassName == className
                 && (recorded is [var stamp] ? note.Stamp == stamp : note.Shape == recorded)).ToList();
-            return notes.DistinctBy(note => note.Shape).Count() == 1 ? MemberNote.Combine(notes) : null;
+            return notes.DistinctBy(note => note.Shape).Count() == 1 ? ShapeNames.Combine(notes) : null;
         }
     }
 
@@ -263,10 +263,10 @@ internal sealed partial class MemberNotes(
         public string PermitName => field ??= DataNames.AsListItem(
             DataNames.Of(Encoding.UTF8.GetString(DataNames.WithoutArguments(grainType)), StateName == OfJournal ? "" : StateName));
 
-        public ConcurrentDictionary<string, MemberNote> Stored { get; } = Small<string, MemberNote>();
+        public ConcurrentDictionary<string, ShapeNames> Stored { get; } = Small<string, ShapeNames>();
 
         /// <summary>The notes of this process, which may still be on their way to the store.</summary>
-        public ConcurrentDictionary<string, MemberNote> Written { get; } = Small<string, MemberNote>();
+        public ConcurrentDictionary<string, ShapeNames> Written { get; } = Small<string, ShapeNames>();
 
         public ConcurrentDictionary<OwnClass, Usage> Uses { get; } = Small<OwnClass, Usage>();
 
@@ -277,7 +277,7 @@ internal sealed partial class MemberNotes(
 
         public long LoadedAt { get; set; }
 
-        public IEnumerable<MemberNote> All => Stored.Concat(Written).DistinctBy(note => note.Key).Select(note => note.Value);
+        public IEnumerable<ShapeNames> All => Stored.Concat(Written).DistinctBy(note => note.Key).Select(note => note.Value);
 
         public bool Has(ReadOnlySpan<byte> key)
         {

@@ -12,9 +12,9 @@ namespace Orleans.Replication.Serialization.TypeNames;
 /// size is limited. The limit also protects silos of 0.3.0, which read the whole table at their start, and copy it into
 /// each export.
 /// </remarks>
-internal sealed partial class NoteStore(
+internal sealed partial class ShapeNameStore(
     TypeNameClient table, LifecycleLoops loops, [SiloClock] TimeProvider time, ILogger logger)
-    : INoteStore, IDisposable
+    : IShapeNameStore, IDisposable
 {
     public const int MaxBytes = 512 << 10;
 

@@ -11,29 +11,29 @@ namespace Orleans.Replication.Serialization.Contracts;
 /// The note is a record of its own, with the provider <c>trigger/NAME</c>. Release 0.7.0 takes it for a state that it does
 /// not declare, so the note also outlasts a rollback to that release.
 /// </remarks>
-internal readonly record struct TriggerNote(string GrainType, string StateName, string Name)
+internal readonly record struct TriggerRecord(string GrainType, string StateName, string Name)
 {
     private const string Kind = "trigger";
 
-    private static readonly byte[] Record = new NotedContract([0], [], default).Encode();
+    private static readonly byte[] Record = new CatalogContract([0], [], default).Encode();
 
     /// <summary>The value of <c>CatalogChanges</c> with which a build without the trigger gives the waiting records up.</summary>
     public string Permit => DataNames.Of(Kind, Name);
 
     private StateAddress Address => new(GrainType, StateName, Permit);
 
-    public static List<TriggerNote> AllIn(NotedContracts noted) =>
+    public static List<TriggerRecord> AllIn(CatalogContracts noted) =>
     [
         .. from address in noted.States.Keys
            let provider = DataNames.Split(address.Provider)
            where provider.Kind == Kind
-           select new TriggerNote(address.GrainType, address.StateName, provider.Name),
+           select new TriggerRecord(address.GrainType, address.StateName, provider.Name),
     ];
 
     public bool IsOf(StateAddress state) => state.GrainType == GrainType && state.StateName == StateName;
 
     /// <summary>Returns the change that writes or removes this note; null if none is needed.</summary>
-    public ContractTable.Change? ToChange(NotedContracts noted, bool mayWait) => noted.States.ContainsKey(Address) == mayWait
+    public ContractTable.Change? ToChange(CatalogContracts noted, bool mayWait) => noted.States.ContainsKey(Address) == mayWait
         ? null
         : new(ContractTable.KeyOf(Address), mayWait ? Record : default);
 

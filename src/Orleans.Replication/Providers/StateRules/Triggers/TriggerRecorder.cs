@@ -5,10 +5,10 @@ using Orleans.Replication.Serialization.Contracts;
 namespace Orleans.Replication.Providers.StateRules.Triggers;
 
 /// <summary>
-/// Removes the <see cref="TriggerNote"/> of a declared trigger whose index is complete and empty, and writes the note again
+/// Removes the <see cref="TriggerRecord"/> of a declared trigger whose index is complete and empty, and writes the note again
 /// when states wait. So the note is right when a later build drops the index.
 /// </summary>
-internal sealed class TriggerNoteKeeper(TriggerNoting noting, ITriggerIndexes indexes) : IJobSource
+internal sealed class TriggerRecorder(TriggerNoting noting, ITriggerIndexes indexes) : IJobSource
 {
     public string Name => "notes of triggers";
 
