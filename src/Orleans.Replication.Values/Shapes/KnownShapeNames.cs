@@ -202,7 +202,7 @@ internal sealed partial class KnownShapeNames(
     }
 
     [LoggerMessage(Level = LogLevel.Warning,
-        Message = "The member names of {State} are not noted, because this process has used more "
+        Message = "The member names of {State} are not recorded in the catalog, because this process has used more "
             + "than {Names} state names of one grain "
             + "type, or more than {GrainTypes} grain types. In further states, not every moved member is detected.")]
     private partial void LogTooManyNames(string state, int names, int grainTypes);

@@ -304,13 +304,13 @@ internal sealed partial class ContractRecorder(
     private partial void LogReturned(StateAddress state, string members);
 
     [LoggerMessage(Level = LogLevel.Information, Message =
-        "The contract of {State} is too large to be noted. The next build is compared with it only by StateContracts.Verify.")]
+        "The contract of {State} is too large for the catalog. The next build is compared with it only by StateContracts.Verify.")]
     private partial void LogTooLarge(StateAddress state);
 
-    [LoggerMessage(Level = LogLevel.Information, Message = "The state contracts of this build cannot be noted. {Reason}")]
+    [LoggerMessage(Level = LogLevel.Information, Message = "The state contracts of this build cannot be recorded in the catalog. {Reason}")]
     private partial void LogNotNoted(string reason);
 
-    [LoggerMessage(Level = LogLevel.Debug, Message = "The state contracts of this build could not be noted yet.")]
+    [LoggerMessage(Level = LogLevel.Debug, Message = "The state contracts of this build could not be recorded in the catalog yet.")]
     private partial void LogRetry(Exception exception);
 
     private sealed record PlannedContract(StateAddress Address, ContractTable.Change Change);

@@ -156,6 +156,6 @@ internal sealed partial class DisposableSilo(
     [LoggerMessage(Level = LogLevel.Debug, Message = "This silo has not left group '{Group}' yet.")]
     private partial void LogRetry(Exception exception, string group);
 
-    [LoggerMessage(Level = LogLevel.Debug, Message = "The removal of this silo could not be noted in its data folder.")]
+    [LoggerMessage(Level = LogLevel.Debug, Message = "The removal of this silo could not be recorded in its data folder.")]
     private partial void LogNotMarked(Exception exception);
 }

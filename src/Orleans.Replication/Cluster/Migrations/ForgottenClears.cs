@@ -29,7 +29,7 @@ internal sealed class ForgottenClears(DataRoutes routes, MigrationMark mark, boo
 
         // A provider that has never moved must not depend on the group 'default'.
         if (mark.Exists && !await noting.WaitAsync(cancellationToken).ConfigureAwait(false))
-            throw new ReplicationUnavailableException($"Nothing was removed: the group 'default' has not noted it for '{mark.Name}'.");
+            throw new ReplicationUnavailableException($"Nothing was removed: the group 'default' has not recorded it for '{mark.Name}'.");
     }
 
     /// <summary>Runs before the move begins again. Its mark then no longer shows that release 0.2.0 has served.</summary>

@@ -119,7 +119,7 @@ internal sealed class SiloSearch(IReadOnlyList<EndPoint> names, RpcToken token, 
         }
         catch (Exception error) when (error is ServiceRefusedException or PeerRefusedException)
         {
-            return Failed(endPoint, $"The peer proves no token. Set {token.Option} on the silos.");
+            return Failed(endPoint, $"The peer does not authenticate with a token. Set {token.Option} on the silos.");
         }
         catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
         {

@@ -143,11 +143,11 @@ internal sealed partial class ShapeNameStore(
     }
 
     [LoggerMessage(Level = LogLevel.Warning,
-        Message = "The member names of '{State}' are not noted. The limits are {Bytes} bytes in all, "
+        Message = "The member names of '{State}' are not recorded in the catalog. The limits are {Bytes} bytes in all, "
             + "{NoteBytes} bytes for one class, and "
-            + "{Notes} notes for one grain type. Without a note, not every moved member is detected.")]
+            + "{Notes} records for one grain type. Without a record, not every moved member is detected.")]
     private partial void LogFull(string state, int bytes, int noteBytes, int notes);
 
-    [LoggerMessage(Level = LogLevel.Debug, Message = "The notes of member names could not be read or stored")]
+    [LoggerMessage(Level = LogLevel.Debug, Message = "The member names in the catalog could not be read or stored")]
     private partial void LogFailed(Exception exception);
 }

@@ -62,7 +62,7 @@ internal sealed class SecuredPipe(IDuplexPipe raw, SecureConnection noise, strin
     public async Task<T> ReceiveAsync<T>(CancellationToken cancellationToken)
         where T : class, IMessage<T>, new() =>
         await new RpcStream(this).ReadAsync<T>(MaxMessageBytes, cancellationToken).ConfigureAwait(false)
-            ?? throw new EndOfStreamException("The peer closed the connection before its proof.");
+            ?? throw new EndOfStreamException("The peer closed the connection before it had authenticated.");
 
     /// <summary>Sends the reason for a refusal, and waits until the peer has read it.</summary>
     public async Task RefuseAsync(FailureKind kind, string reason, CancellationToken cancellationToken)

@@ -10,14 +10,14 @@ namespace Orleans.Replication.Providers.StateRules.Triggers;
 /// </summary>
 internal sealed class TriggerRecorder(TriggerNoting noting, ITriggerIndexes indexes) : IJobSource
 {
-    public string Name => "notes of triggers";
+    public string Name => "records of triggers";
 
     public TimeSpan Interval => TimeSpan.FromSeconds(5);
 
     public bool IsNeeded => noting.Declared.Count > 0;
 
     public IEnumerable<LeaderJob> FindDue(LedGroup led) =>
-        led.Group.Name == ReplicationGroups.Default ? [new("The note of the triggers", RunAsync)] : [];
+        led.Group.Name == ReplicationGroups.Default ? [new("The recording of the triggers", RunAsync)] : [];
 
     /// <remarks>The table is read first. So a note that a silo writes meanwhile fails the command, and is not removed.</remarks>
     private async Task RunAsync(JobRun run)

@@ -85,7 +85,7 @@ internal static class StuckJobs
                 await world.Sim.Delay(Seconds(30));
                 refusal.Table = ContractTable.TableName;
                 await it.WriteAsync("a", isReplicated: true);
-                return "The note of the triggers";
+                return "The recording of the triggers";
             case JobKind.ReplacementKeeper:
                 await silo.CallAsync(StageAsync);
                 refusal.Table = "replacements";

@@ -101,7 +101,7 @@ public sealed class SiloSearchTests(SiloSearchTests.OneSilo fixture) : IClassFix
         await using var earlier = new Libp2pHost(new Libp2pOptions { ListenAddresses = { Multiaddr.Parse("/ip4/127.0.0.1/tcp/0") } });
         await earlier.StartAsync(Cancelled);
         Assert.True(earlier.ListenAddresses[0].TryGetTcpEndPoint(out var endPoint));
-        Assert.Contains("The peer proves no token", (await FindAsync(Admin, endPoint)).Problem, StringComparison.Ordinal);
+        Assert.Contains("The peer does not authenticate with a token", (await FindAsync(Admin, endPoint)).Problem, StringComparison.Ordinal);
     }
 
     [Fact]
