@@ -104,7 +104,7 @@ internal static class BinaryNodes
             var number = reader.ReadVarUInt32();
             if (number == 0)
                 return new(key, CreateNull(), header);
-            var target = _fields.ElementAtOrDefault((int)number) ?? CreateNull();
+            var target = (number < _fields.Count ? _fields[(int)number] : null) ?? CreateNull();
             IsIrregular |= (WireType)target.Form is not (WireType.TagDelimited or WireType.LengthPrefixed);
             target.Uses++;
             return new(key, target, header) { IsReference = true };
