@@ -161,7 +161,8 @@ internal static class JsonNodes
         private RecordField ReadField(ref Utf8JsonReader reader, string? name, string? header)
         {
             var node = Read(ref reader);
-            if (node is not ObjectNode { Id: null, Fields: [{ Key.Name: "$ref" } only] } || !_ids.TryGetValue(TextOf(only.Node) ?? "", out var target))
+            if (node is not ObjectNode { Id: null, Fields: [{ Key.Name: "$ref" } only] }
+                || !_ids.TryGetValue(TextOf(only.Node) ?? "", out var target))
                 return new(new(name), node, header);
             target.Uses++;
             return new(new(name), target, header) { IsReference = true };

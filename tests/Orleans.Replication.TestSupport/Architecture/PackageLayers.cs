@@ -139,7 +139,7 @@ internal sealed partial class PackageLayers
     private static partial Regex MemberDeclaration();
 
     /// <summary>Finds the name from the source in a compiled name, such as "get_Name()".</summary>
-    [GeneratedRegex(@"(?<=^(?:get_|set_|<)?)[A-Z]\w*")]
+    [GeneratedRegex(@"(?<=^<?(?:get_|set_)?)[A-Z]\w*")]
     private static partial Regex MemberName();
 
     [GeneratedRegex(@"^(?:namespace |option csharp_namespace = "")(?<name>[\w.]+)", RegexOptions.Multiline)]

@@ -15,7 +15,8 @@ public sealed partial class InternalsAccessTests
     private static readonly string Source = Path.Combine(FindRepository(), "src");
 
     /// <summary>The Raft package does not reference Orleans, and checks its own use of DotNext.</summary>
-    private static readonly string[] Exempt = ["Orleans.Replication/Internals/", "Orleans.Replication.Values/Internals/", "Orleans.Replication.Raft/"];
+    private static readonly string[] Exempt =
+        ["Orleans.Replication/Internals/", "Orleans.Replication.Values/Internals/", "Orleans.Replication.Raft/"];
 
     private static readonly HashSet<string> HiddenTypes = FindHiddenTypes();
 
