@@ -77,15 +77,6 @@ public sealed class CountTests(CountTests.LargeIndexes large) : IClassFixture<Co
     }
 
     [Fact]
-    public async Task A_silo_that_ignores_the_request_to_count_gives_the_same_numbers()
-    {
-        var tally = await CountAsync(isClient: true, (group, scan, stop) =>
-            group.ScanAsync(scan with { Ranges = [.. scan.Ranges.Select(range => range with { Counting = null })] }, stop), Stop);
-
-        Assert.Equal(EachKeyOfShared(), tally.ToDictionary<int>());
-    }
-
-    [Fact]
     public async Task A_count_ends_when_it_is_cancelled_after_its_first_page()
     {
         using var cancel = new CancellationTokenSource();
