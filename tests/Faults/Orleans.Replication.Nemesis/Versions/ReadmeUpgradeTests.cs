@@ -111,6 +111,13 @@ public sealed class ReadmeUpgradeTests(ITestOutputHelper output) : IAsyncDisposa
                 File.Copy(newer, library, overwrite: true);
         }
 
+        // The package of this build has a second assembly. A program loads only those that its list names.
+        const string Values = "Orleans.Replication.Values.dll";
+        var list = await File.ReadAllLinesAsync(PathOf("current", "Readme.deps.json"), Cancelled);
+        var lines = list.Select(line =>
+            line.EndsWith("/Orleans.Replication.dll\": {", StringComparison.Ordinal) ? $"\"{Values}\": {{}},{line}" : line);
+        await File.WriteAllLinesAsync(PathOf("current", "Readme.deps.json"), lines, Cancelled);
+        File.Copy(Path.Combine(AppContext.BaseDirectory, Values), PathOf("current", Values));
         return (PathOf("earlier", "Readme.dll"), PathOf("current", "Readme.dll"));
     }
 
