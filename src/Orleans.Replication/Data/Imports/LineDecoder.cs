@@ -199,6 +199,13 @@ internal sealed class LineDecoder(DataMap map, ImportRequest request, int maxByt
                 + "--unchecked stores only what 'value' has.");
         }
 
+        if (line.Original is { } original && !request.Unchecked && entry.Format.HasHiddenMember(original))
+        {
+            throw new FormatException(
+                "The exported value has a member that the class of this silo lacks, so an edit would lose it. Change the state through the "
+                + "grain. If that member was removed for good, add --unchecked.");
+        }
+
         if (line.Bytes is null && entry.Format.KnowsType)
         {
             var json = request.FromBackup

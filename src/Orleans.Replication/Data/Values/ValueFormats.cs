@@ -50,6 +50,9 @@ internal class ValueFormat(bool? isJson)
     /// <summary>False if a value has a member that this build drops when it converts the value.</summary>
     public virtual bool KeepsAllOf(ReadOnlyMemory<byte> stored) => true;
 
+    /// <summary>True if a readable value certainly has a member that its JSON lacks, because the class lacks that member.</summary>
+    public virtual bool HasHiddenMember(ReadOnlyMemory<byte> stored) => false;
+
     /// <returns>Empty JSON if the value has none. Exact, if each release with an import turns it into the same bytes.</returns>
     public virtual (ReadOnlyMemory<byte> Json, bool IsExact) ToJson(ReadOnlyMemory<byte> stored)
     {
@@ -183,6 +186,8 @@ internal sealed class ValueFormat<T>(ProviderValues values, bool? isJson, IServi
             return false;
         }
     }
+
+    public override bool HasHiddenMember(ReadOnlyMemory<byte> stored) => IsOrleans && !KeepsAllOf(stored) && !Show(stored).Json.IsEmpty;
 
     public override (ReadOnlyMemory<byte> Json, bool IsExact) ToJson(ReadOnlyMemory<byte> stored) =>
         IsJson == true ? base.ToJson(stored) : Convert(stored, JsonView.Former);

@@ -261,6 +261,23 @@ public sealed class ValueTests(ValuesSilo shared)
     }
 
     [Fact]
+    public async Task An_edit_is_refused_if_it_would_drop_a_member_of_another_build()
+    {
+        var grain = _silo.Grains.GetGrain<IShapeGrain<LaterSetters>>("lacking");
+        await _silo.Grains.GetGrain<IShapeGrain<PrivateSetters>>("source-of-lacking").Write(new(new Random(2)));
+        var lines = await _silo.LinesAsync("source-of-lacking");
+        lines.ForEach(line => line["grain"] = grain.GetGrainId().ToString());
+        await _silo.SucceedAsync("import", Save(lines));
+        lines = await _silo.LinesAsync("lacking");
+        lines.ForEach(line => line["value"]?["Title"] = "edited");
+
+        await _silo.FailAsync(2, "a member that the class of this silo lacks", "import", Save(lines), "--overwrite");
+        await _silo.SucceedAsync("import", Save(lines), "--overwrite", "--unchecked");
+
+        Assert.All(await grain.Read(), read => Assert.Equal("edited", read.Title));
+    }
+
+    [Fact]
     public async Task An_export_is_imported_after_a_class_was_renamed()
     {
         await _silo.Get<IGrainStorage>("plain")
