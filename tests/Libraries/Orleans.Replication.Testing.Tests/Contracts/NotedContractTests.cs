@@ -68,8 +68,8 @@ public sealed class NotedContractTests(Builds builds) : IClassFixture<Builds>
 
         Serve(whole, removing);
         Assert.Equal((null, null), (Judge(whole).Break, Judge(whole).Returned));
-        _noted = _noted!
-            with { Packed = CatalogContract.Pack(ContractText.Parse(ContractText.WithoutRemarks(ContractText.Write(_noted.Unpack()!)))) };
+        var text = ContractText.WithoutRemarks(ContractText.Write(_noted!.Unpack()!));
+        _noted = _noted with { Packed = CatalogContract.Pack(ContractText.Parse(text)) };
         Assert.Equal((null, "'After.Gold'"), (Judge(whole).Break, Judge(whole).Returned));
     }
 
