@@ -62,9 +62,14 @@ public sealed class ToolTests(OperatedSilo fixture) : IClassFixture<OperatedSilo
     [Fact]
     public async Task Compact_reports_each_silo_and_refuses_an_unknown_group()
     {
-        var silo = Assert.Single((await ToolRun.StartAsync(["compact", .. Remote, "--json"])).Done().Json.GetProperty("silos").EnumerateArray());
+        // Other tests restore the shared silo. The command would report the former copies that they leave.
+        await using var own = new OperatedSilo();
+        await own.InitializeAsync();
+        string[] remote = ["--at", own.Address, "--identity", own.Identity];
+
+        var silo = Assert.Single((await ToolRun.StartAsync(["compact", .. remote, "--json"])).Done().Json.GetProperty("silos").EnumerateArray());
         Assert.True(silo.GetProperty("groups").GetInt32() == 1 && silo.GetProperty("bytesAfter").GetInt64() > 0);
-        Assert.Equal(2, (await ToolRun.StartAsync(["compact", .. Remote, "--group", "other"])).ExitCode);
+        Assert.Equal(2, (await ToolRun.StartAsync(["compact", .. remote, "--group", "other"])).ExitCode);
     }
 
     [Fact]
