@@ -7,7 +7,9 @@ namespace Orleans.Replication.Raft.Consensus;
 /// <code>version u8, kind u8, ticket 16 bytes, kept revisions varint, revision varint, body to the end</code>
 /// </summary>
 /// <param name="Kind">The kind of change.</param>
-/// <param name="Ticket">Identifies the caller that waits for the result (<see cref="WaitingCallers"/>) on the proposing member. Not stored in the state.</param>
+/// <param name="Ticket">
+/// Identifies the caller that waits for the result (<see cref="WaitingCallers"/>) on the proposing member. Not stored in the state.
+/// </param>
 /// <param name="KeptRevisions">The number of revisions to keep from now on. It is part of the command, so that all members have equal states even if their settings differ.</param>
 /// <param name="Revision">The revision to roll back to. Only for <see cref="ConsensusCommandKind.Rollback"/>; otherwise 0.</param>
 /// <param name="Body">The encoded state or operation; empty for <see cref="ConsensusCommandKind.Rollback"/>.</param>

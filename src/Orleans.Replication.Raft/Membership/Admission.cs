@@ -90,7 +90,9 @@ internal sealed partial class Admission(
         // A later member that follows a leader also proves that the group exists.
         var reports = answers.Where(answer => members.Voters.Contains(answer.Peer) || answer.Response is { Admitted: true, Leader.Length: > 0 })
             .Select(answer => FoundingReports.Read(answer.Peer, answer.Response)).ToList();
-        var step = FoundingRules.Next(options.Name, new FoundingMember(members.Member, members.Folder), members.Voters, FoundingReports.RestoredAs(members), members.Genesis, reports);
+        var step = FoundingRules.Next(
+            options.Name, new FoundingMember(members.Member, members.Folder), members.Voters, FoundingReports.RestoredAs(members),
+            members.Genesis, reports);
         _isFounding = step.Action != FoundingAction.Join;
         switch (step.Action)
         {

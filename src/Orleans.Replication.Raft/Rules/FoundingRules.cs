@@ -82,7 +82,8 @@ internal static class FoundingRules
     /// <param name="restored">The incarnation of the backup that was restored on this member; empty if it has no data.</param>
     /// <param name="confirmed">The last agreement that this member has confirmed; null if there is none.</param>
     /// <param name="reports">The reports of the other voters, one for each.</param>
-    public static FoundingStep Next(string group, FoundingMember self, IReadOnlyList<string> voters, string restored, Genesis? confirmed, IReadOnlyList<FounderReport> reports)
+    public static FoundingStep Next(
+        string group, FoundingMember self, IReadOnlyList<string> voters, string restored, Genesis? confirmed, IReadOnlyList<FounderReport> reports)
     {
         if (reports.FirstOrDefault(report => report.State == FounderState.Member && report.Genesis?.Includes(self) == true) is { } founder)
             return new FoundingStep(FoundingAction.Found, founder.Genesis);
@@ -132,7 +133,9 @@ internal static class FoundingRules
         var origins = voters.Select(voter => voter.Restored).Where(origin => origin.Length > 0).ToList();
         if (origins.Count > 0 && (origins.Count <= voters.Count / 2 || origins.Distinct().Count() > 1))
             return null;
-        return new Genesis([.. voters.Select(voter => new FoundingMember(voter.Peer, voter.Folder)).OrderBy(founder => founder.Member, StringComparer.Ordinal)], origins.FirstOrDefault(string.Empty));
+        return new Genesis(
+            [.. voters.Select(voter => new FoundingMember(voter.Peer, voter.Folder)).OrderBy(founder => founder.Member, StringComparer.Ordinal)],
+            origins.FirstOrDefault(string.Empty));
     }
 
     private static FoundingStep Agree(string group, FoundingMember self, string restored, Genesis? confirmed, IReadOnlyList<FounderReport> reports)

@@ -107,7 +107,9 @@ internal static class ProviderRegistration
         ProviderClaim.Add(services, dataKind, name, group);
     }
 
-    /// <summary>Sets the options of a provider from its configuration section. <c>SerializerKey</c> selects a serializer that is registered with this key.</summary>
+    /// <summary>
+    /// Sets the options of a provider from its configuration section. <c>SerializerKey</c> selects a serializer that is registered with this key.
+    /// </summary>
     public static void BindSerializingProviderOptions<TOptions>(this IServiceCollection services, string name, IConfigurationSection section)
         where TOptions : class, IStorageProviderSerializerOptions =>
         services.AddOptions<TOptions>(name).Configure<IServiceProvider>((options, provider) =>

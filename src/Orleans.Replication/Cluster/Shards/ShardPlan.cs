@@ -69,7 +69,10 @@ internal sealed class ShardPlan
 
     /// <summary>Gives a shard an agreement without folders. No replica can found a group with it.</summary>
     private void MarkRestored(int shard, IEnumerable<string> silos, string incarnation) =>
-        _shards[shard] = _shards[shard] with { Genesis = new([.. silos.Order(StringComparer.Ordinal).Select(silo => new FoundingMember(silo, string.Empty))], incarnation) };
+        _shards[shard] = _shards[shard] with
+        {
+            Genesis = new([.. silos.Order(StringComparer.Ordinal).Select(silo => new FoundingMember(silo, string.Empty))], incarnation),
+        };
 
     /// <summary>Corrects moves in progress after a silo was lost or has begun to leave. Also ends moves to a silo that is away, because they would block other moves.</summary>
     private void CorrectMoves()

@@ -53,7 +53,8 @@ internal static class ShardSuccession
     /// <summary>Returns the placement of a shard that an operator has given to an incarnation on these silos.</summary>
     public static Shard Adopt(Shard shard, string incarnation, IReadOnlyList<string> silos) =>
         shard.Genesis?.Incarnation == incarnation ? shard : new(
-            [.. silos], string.Empty, new([.. silos.Order(StringComparer.Ordinal).Select(silo => new FoundingMember(silo, string.Empty))], incarnation))
+            [.. silos], string.Empty,
+            new([.. silos.Order(StringComparer.Ordinal).Select(silo => new FoundingMember(silo, string.Empty))], incarnation))
         {
             Replaced = [.. shard.Replaced.Append(shard.Genesis?.Incarnation ?? Incarnation.Unknown).Except([incarnation, Incarnation.Unknown])],
         };

@@ -61,7 +61,8 @@ public static class RaftTransactionalStateServiceCollectionExtensions
     public static IServiceCollection AddRaftTransactionalStateStorage(
         this IServiceCollection services, string name, Action<RaftTransactionalStateOptions>? configureOptions = null)
     {
-        services.AddSerializingProviderOptions("Transactional state storage", DataNames.Transactions, name, configureOptions, options => options.Group);
+        services.AddSerializingProviderOptions(
+            "Transactional state storage", DataNames.Transactions, name, configureOptions, options => options.Group);
         return services.AddProviderFactory<ITransactionalStateStorageFactory, RaftTransactionalStateStorageFactory>(
             DataNames.Transactions, name, RaftTransactionalStateStorageFactory.Create);
     }

@@ -102,7 +102,9 @@ public sealed class QuarantineTests
         {
             var batch = new StateBatch();
             for (var i = 0; i < 1000; i++)
-                batch.Set([.. table, .. Encoding.UTF8.GetBytes(i.ToString("D4", System.Globalization.CultureInfo.InvariantCulture))], StateRecordFormat.Encode(1, new byte[100]));
+                batch.Set(
+                    [.. table, .. Encoding.UTF8.GetBytes(i.ToString("D4", System.Globalization.CultureInfo.InvariantCulture))],
+                    StateRecordFormat.Encode(1, new byte[100]));
             written.Commit(batch, new AppliedPosition(1, 1, 1, default));
         }
 

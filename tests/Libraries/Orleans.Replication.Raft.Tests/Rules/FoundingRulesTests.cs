@@ -21,7 +21,9 @@ public sealed class FoundingRulesTests
     [InlineData("the group runs without this member", "", "b refusing|c silent", nameof(FoundingAction.Join), "")]
     public void Next_returns_the_next_step_of_a_voter(string situation, string confirmed, string reports, string expected, string result)
     {
-        var step = FoundingRules.Next("default", new FoundingMember("a", "a1"), Voters.Split(' '), "", Agreement(confirmed), [.. reports.Split('|', StringSplitOptions.RemoveEmptyEntries).Select(Report)]);
+        var step = FoundingRules.Next(
+            "default", new FoundingMember("a", "a1"), Voters.Split(' '), "", Agreement(confirmed),
+            [.. reports.Split('|', StringSplitOptions.RemoveEmptyEntries).Select(Report)]);
         Assert.True(expected == $"{step.Action}", $"{situation}: {step}");
         Assert.Equal(result, step.Genesis is { } genesis ? string.Join(' ', genesis.Founders.Select(founder => founder.Folder)) : step.Reason);
     }
@@ -54,7 +56,9 @@ public sealed class FoundingRulesTests
     }
 
     private static Genesis? Agreement(string folders) =>
-        folders.Length == 0 ? null : new Genesis([.. folders.Split(' ').Zip(Voters.Split(' '), (folder, member) => new FoundingMember(member, folder))]);
+        folders.Length == 0
+            ? null
+            : new Genesis([.. folders.Split(' ').Zip(Voters.Split(' '), (folder, member) => new FoundingMember(member, folder))]);
 
     private sealed class Simulation(int count, int seed)
     {
@@ -109,7 +113,8 @@ public sealed class FoundingRulesTests
                 return false;
             }
 
-            var next = FoundingRules.Next("default", new FoundingMember(_voters[i], self.Folder), _voters, "", self.Genesis, [.. self.Answers.Values]);
+            var next = FoundingRules.Next(
+                "default", new FoundingMember(_voters[i], self.Folder), _voters, "", self.Genesis, [.. self.Answers.Values]);
             self.Answers.Clear();
             if (next.Action is FoundingAction.Confirm or FoundingAction.Found)
                 self.Genesis = next.Genesis;

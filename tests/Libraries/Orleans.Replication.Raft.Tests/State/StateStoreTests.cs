@@ -268,7 +268,8 @@ public sealed class StateStoreTests
         return snapshot.TryGet([0], out var record) ? BitConverter.ToInt64(record.Value.Span) : 0;
     }
 
-    private static long ToNumber(StoredValue? record) => record is null ? 0 : BitConverter.ToInt64(StateRecordFormat.Decode(record.Whole()).Value.Span);
+    private static long ToNumber(StoredValue? record) =>
+        record is null ? 0 : BitConverter.ToInt64(StateRecordFormat.Decode(record.Whole()).Value.Span);
 
     private static byte[] KeyOf(int key) => [.. Prefix, (byte)key];
 
@@ -288,7 +289,9 @@ public sealed class StateStoreTests
             var value = Encoding.UTF8.GetBytes(new string('v', bytes));
             if (bytes > 0)
                 value[index * 7_919 % bytes] = (byte)index;
-            batch.Set(KeyOf(key), StateRecordFormat.Encode(index, value, model.TryGetValue(key, out var before) ? StateRecordFormat.ValueOf(before!) : default));
+            batch.Set(
+                KeyOf(key),
+                StateRecordFormat.Encode(index, value, model.TryGetValue(key, out var before) ? StateRecordFormat.ValueOf(before!) : default));
             model[key] = StateRecordFormat.Encode(index, value).Whole().ToArray();
         }
 

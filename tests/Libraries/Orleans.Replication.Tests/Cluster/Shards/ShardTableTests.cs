@@ -46,7 +46,8 @@ public sealed class ShardTableTests
         Assert.Equal(CommandStatus.Ok, table.Run(Write(Map(["c", "d", "e"], "b1 c1 d1"), founded.Version)).Status);
 
         static ShardMap Map(string[] silos, string? founders) =>
-            new(3, [new([.. silos], silos[0], founders is null ? null : new([.. founders.Split(' ').Select(folder => new FoundingMember(folder[..1], folder))]))]);
+            new(3, [new([.. silos], silos[0],
+                founders is null ? null : new([.. founders.Split(' ').Select(folder => new FoundingMember(folder[..1], folder))]))]);
     }
 
     [Fact]

@@ -209,7 +209,9 @@ public sealed class AccessServiceTests : IAsyncLifetime
         await using (stream)
         {
             var responses = new RpcStream(stream);
-            await stream.Output.WriteAsync(RpcStream.Frame(Hello, new AccessRequest { Watch = new WatchRequest { Key = ByteString.CopyFrom(Key), FromVersion = 7 } }), Cancelled);
+            await stream.Output.WriteAsync(
+                RpcStream.Frame(Hello, new AccessRequest { Watch = new WatchRequest { Key = ByteString.CopyFrom(Key), FromVersion = 7 } }),
+                Cancelled);
             for (var i = 0; i < 2; i++)
             {
                 var response = await responses.ReadAsync<AccessResponse>(AccessResponse.MaxBytes, Cancelled);

@@ -103,7 +103,8 @@ public sealed class RemoteGroupClientTests
         await member.CreateReminderTable("s").UpsertRow(new() { GrainId = Grain, ReminderName = "r", Period = TimeSpan.FromMinutes(1) });
         await using var fake = await FakeMember.StartAsync(async (_, stream, cancellationToken) =>
         {
-            await stream.Output.WriteAsync(RpcStream.Frame(new AccessResponse { Scan = new ScanReply { Rows = { new Row { Version = 1 } } } }), cancellationToken);
+            await stream.Output.WriteAsync(
+                RpcStream.Frame(new AccessResponse { Scan = new ScanReply { Rows = { new Row { Version = 1 } } } }), cancellationToken);
             await Task.Delay(50, cancellationToken);
             stream.Reset();
         });

@@ -91,7 +91,8 @@ public sealed class GatewayDiscoveryTests
             await using var stream = await stranger.NewStreamAsync(peer, new ProtocolId(RpcExchange<GatewayReply>.Protocol));
             await stream.Output.WriteAsync(garbage);
             await stream.CloseWriteAsync();
-            var reply = await new RpcStream(stream).ReadAsync<GatewayReply>(GatewayReply.MaxBytes, TestContext.Current.CancellationToken).AsTask().WaitAsync(Deadline);
+            var reply = await new RpcStream(stream).ReadAsync<GatewayReply>(GatewayReply.MaxBytes, TestContext.Current.CancellationToken)
+                .AsTask().WaitAsync(Deadline);
             Assert.Equal(FailureKind.Malformed, reply?.Failure?.Kind);
         }
 
