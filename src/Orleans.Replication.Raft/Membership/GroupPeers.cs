@@ -72,6 +72,9 @@ internal sealed class GroupPeers(string localId, IReadOnlyList<RaftPeer> named, 
         return response;
     }
 
+    /// <summary>Opens a channel to a peer, and gives that peer no rights. The caller disposes the channel.</summary>
+    public GroupChannel OpenTo(RaftPeer peer) => channels.ForGroup(peer);
+
     public bool TryGetValue(string id, [MaybeNullWhen(false)] out GroupChannel channel)
     {
         var found = _channels.TryGetValue(id, out var known);
@@ -177,6 +180,9 @@ internal sealed class Roster(RaftGroupOptions options, string localId, IConsensu
     /// </summary>
     private const int RoundsOfRemoved = 16;
 
+    /// <summary>A member without a leader asks beyond its known peers once in this many rounds. An election needs fewer.</summary>
+    private const int RoundsUntilSearch = 16;
+
     private readonly Channel<bool> _news = Channel.CreateBounded<bool>(new BoundedChannelOptions(1) { FullMode = BoundedChannelFullMode.DropWrite });
 
     /// <summary>The newest committed configuration without this member that a peer has reported.</summary>
@@ -204,7 +210,7 @@ internal sealed class Roster(RaftGroupOptions options, string localId, IConsensu
         engine.ConfigurationChanged += Wake;
         try
         {
-            for (var removedRounds = 0L; ;)
+            for (long removedRounds = 0, leaderlessRounds = 0; ;)
             {
                 await Task.Delay(options.MaxElectionTimeout, time, cancellationToken).ConfigureAwait(false);
                 var awaitsCommit = AwaitsCommitOfRemoval;
@@ -212,9 +218,16 @@ internal sealed class Roster(RaftGroupOptions options, string localId, IConsensu
                     ? ++removedRounds % RoundsOfRemoved == 0
                     : engine.Role != RaftRole.Stopped;
                 if (engine.Leader is not null && !awaitsCommit)
+                {
+                    leaderlessRounds = 0;
                     await _news.Reader.ReadAsync(cancellationToken).ConfigureAwait(false);
+                }
                 else if (awaitsCommit || (engine.IsAdmitted && isDue))
-                    await Task.WhenAll(peers.Channels.Select(peer => AskAsync(peer.Value, cancellationToken))).ConfigureAwait(false);
+                {
+                    var searching = ++leaderlessRounds % RoundsUntilSearch == 0 ? SearchAsync(cancellationToken) : Task.CompletedTask;
+                    await Task.WhenAll(peers.Channels.Select(peer => AskAsync(peer.Value, cancellationToken)).Append(searching))
+                        .ConfigureAwait(false);
+                }
             }
         }
         finally
@@ -251,6 +264,15 @@ internal sealed class Roster(RaftGroupOptions options, string localId, IConsensu
     }
 
     private void Wake() => _news.Writer.TryWrite(true);
+
+    /// <summary>Asks the members that the host finds. While this member was away, all its known peers may have left the group.</summary>
+    private Task SearchAsync(CancellationToken cancellationToken) =>
+        Task.WhenAll((options.FindMembers?.Invoke() ?? []).Where(peer => peer.Id != localId && !peers.Contains(peer.Id)).Select(async peer =>
+        {
+            var channel = peers.OpenTo(peer);
+            await using var closing = channel.ConfigureAwait(false);
+            await AskAsync(channel, cancellationToken).ConfigureAwait(false);
+        }));
 
     private async Task AskAsync(GroupChannel peer, CancellationToken cancellationToken)
     {

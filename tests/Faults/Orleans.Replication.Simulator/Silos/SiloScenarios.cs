@@ -194,6 +194,23 @@ internal static class SiloScenarios
     }
 
     [Scenario]
+    public static async Task A_replica_is_deleted_although_all_members_that_it_knows_have_left_its_shard(Simulation sim)
+    {
+        var cluster = new SiloCluster(sim, new() { Shards = 1, Replicas = 1 });
+        await StartAsync(cluster, cluster.Silos);
+        var first = cluster.LeaderOf("s.0")!;
+        sim.Require(await first.SetLeavingAsync(first, leaves: true), "The majority has not stored the request.");
+        bool HasJoined(Silo silo) => silo != first && silo.Read("s.0", group => group.Started?.Engine.IsAdmitted) == true;
+        sim.Require(await sim.UntilAsync(Seconds(60), () => cluster.Silos.Any(HasJoined)), "The shard does not move.");
+        var absent = cluster.Silos.Single(HasJoined);
+        absent.Machine.Kill();
+
+        sim.Require(await sim.UntilAsync(Seconds(120), () => first.Find("s.0") is null), "The shard does not move to the third silo.");
+        cluster.Start([absent]);
+        await cluster.RequireSettledAsync(cluster.Silos, leaving: first);
+    }
+
+    [Scenario]
     public static async Task A_silo_beyond_the_limit_gets_the_reason_and_joins_when_there_is_room(Simulation sim)
     {
         JoinClient? last = null;
