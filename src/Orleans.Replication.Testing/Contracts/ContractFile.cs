@@ -120,6 +120,7 @@ internal sealed class ContractFile(string path, bool mayWrite)
         breaks.AddRange(FindNewSerializers(former, declared, permits).Distinct());
         notes.AddRange(vanished.Select(state => $"This build no longer declares {state.Address}. Its records stay unused."));
         notes.AddRange(ContractRules.FindUnchecked(declared));
+        notes.AddRange(ContractRules.FindObstacles(declared));
         if (breaks.Count == 0)
             return notes.ConvertAll(UserText.Printable);
         var unused = permits.Where(permit => permit.StartsWith("contract", StringComparison.Ordinal))

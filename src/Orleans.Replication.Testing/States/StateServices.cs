@@ -28,8 +28,7 @@ internal static class StateServices
             .AddSerializer(configure)
             .AddSingleton<OperationRunner>()
             .AddSingleton<ValueRecorder>()
-            .AddSingleton(provider => new WriteChecks(
-                isOn: true, provider.GetRequiredService<CodecProvider>(), TimeProvider.System, NullLogger.Instance))
+            .AddSingleton(provider => new WriteChecks(isOn: true, provider.GetRequiredService<CodecProvider>(), NullLogger.Instance))
             .AddSingleton(typeof(StateSerializer<>))
             .AddSingleton(typeof(SkippedValues<>))
             .BuildServiceProvider();

@@ -14,6 +14,12 @@ internal sealed class BinaryModels(IFieldCodecProvider? codecs) : TypeModels
 {
     private const string GeneratedNamespace = "OrleansCodeGen";
 
+    private static readonly Type[] SurrogateCodecs =
+    [
+        typeof(SurrogateCodec<,,>), typeof(ValueTypeSurrogateCodec<,,>), typeof(ReferenceTypeSurrogateCodec<,>),
+        typeof(GeneralizedReferenceTypeSurrogateCodec<,>), typeof(GeneralizedValueTypeSurrogateCodec<,>),
+    ];
+
     /// <summary>The models that follow from the declarations alone.</summary>
     public static BinaryModels Declared { get; } = new(codecs: null);
 
@@ -27,6 +33,10 @@ internal sealed class BinaryModels(IFieldCodecProvider? codecs) : TypeModels
         from contract in codec.GetInterfaces()
         where contract.Definition == typeof(IFieldCodec<>)
         select contract.GenericTypeArguments[0];
+
+    /// <summary>Returns the type into which a converter turns the values of a type; null if it has none.</summary>
+    public static Type? SurrogateOf(Type type, IFieldCodecProvider codecs) => codecs.TryGetCodec(type)?.GetType().Levels
+        .FirstOrDefault(codec => SurrogateCodecs.Contains(codec.Definition))?.GenericTypeArguments[1];
 
     public override Conversion ConversionOf(Type type) =>
         codecs?.TryGetCodec(type)?.GetType() is { } codec && !IsGenerated(codec) && codec.IsOfApplication ? Conversion.Custom : Conversion.None;

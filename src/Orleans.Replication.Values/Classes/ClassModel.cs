@@ -28,6 +28,15 @@ internal sealed class ClassModel(Type type, Func<IEnumerable<MemberModel>> findM
     /// <summary>True if a reader creates an object without a constructor, and so without its initial values.</summary>
     public bool SkipsConstructor { get; init; }
 
+    /// <summary>False if only a constructor with parameters gives a new object its initial values.</summary>
+    public bool HasKnownInitialValues => SkipsConstructor || Type.IsValueType || Type.GetConstructor(Type.EmptyTypes) is not null;
+
+    /// <summary>True for a union in the binary format. Orleans derives the id of its only member from a hash.</summary>
+    public bool TakesAnyKey { get; init; }
+
+    /// <summary>False if a reader finds a member only by its exact name.</summary>
+    public bool IgnoresCase { get; init; } = true;
+
     /// <summary>True if a record may have the declared name of a member in place of the stored one.</summary>
     public bool ReadsDeclaredNames { get; init; }
 
@@ -44,7 +53,9 @@ internal sealed class ClassModel(Type type, Func<IEnumerable<MemberModel>> findM
         .DistinctBy(one => one.Key, StringComparer.OrdinalIgnoreCase).ToDictionary(StringComparer.OrdinalIgnoreCase);
 
     /// <summary>Returns the member that a reader gives a stored field to; null if the class has none.</summary>
-    public MemberModel? Find(MemberKey key) => ByKey.GetValueOrDefault(key) ?? (key.Name is { } name ? InAnyCase.GetValueOrDefault(name) : null);
+    public MemberModel? Find(MemberKey key) => TakesAnyKey
+        ? Members[0]
+        : ByKey.GetValueOrDefault(key) ?? (IgnoresCase && key.Name is { } name ? InAnyCase.GetValueOrDefault(name) : null);
 
     /// <summary>True if a field without a member can only be a member of another build.</summary>
     public bool Keeps(MemberKey key) => IsOfApplication && isFree(key);

@@ -12,6 +12,9 @@ internal static partial class MemberNames
     public static string Plain(string? member) =>
         (member ?? "").Split('.')[^1].Replace(">k__BackingField", "", StringComparison.Ordinal).TrimStart('<', '_');
 
+    /// <summary>Returns the name in the source, with its class. The compiler puts that of a property or a parameter in angle brackets.</summary>
+    public static string InSource(MemberInfo member) => $"{member.DeclaringType}.{member.Name.TrimStart('<').Split('>')[0]}";
+
     /// <summary>Like <see cref="Plain"/>, and also the same for <c>TaxRate</c> and the JSON name <c>tax_rate</c>.</summary>
     public static string Loose(string member) => string.Concat(Plain(member).Where(char.IsLetterOrDigit)).ToUpperInvariant();
 

@@ -1,5 +1,6 @@
 using System.Reflection;
 using System.Runtime.CompilerServices;
+using System.Text.Json.Serialization;
 
 namespace Orleans.Replication.Serialization.Classes;
 
@@ -29,6 +30,14 @@ internal static class ReflectionExtensions
         /// <summary>True for a struct, and for a class without a field that can be set. To change such an object, code replaces it.</summary>
         public bool IsReplacedToChange => type.IsValueType || type.Levels.All(level => level.GetFields(Own).All(one => one.IsInitOnly));
 
+        /// <summary>The property that holds the case of a union of C#; null for any other type, also for a hand-written union.</summary>
+        public PropertyInfo? UnionValue =>
+            type.IsValueType && type.Has<UnionAttribute>() && type.GetProperty(nameof(IUnion.Value)) is { OwnField: not null } value ? value : null;
+
+        /// <summary>The types of the cases of a union.</summary>
+        public IEnumerable<Type> UnionCases => type.GetConstructors().Where(one => one.Has<CompilerGeneratedAttribute>())
+            .Select(one => one.GetParameters()[0].ParameterType).Select(one => Nullable.GetUnderlyingType(one) ?? one);
+
         /// <summary>Returns the arguments of a generic interface that the type is or implements; null if it lacks that interface.</summary>
         public Type[]? ArgumentsOf(Type open) =>
             type.GetInterfaces().Prepend(type).FirstOrDefault(one => one.Definition == open)?.GenericTypeArguments;
@@ -54,9 +63,12 @@ internal static class ReflectionExtensions
         public bool MayCompute => member is PropertyInfo { SetMethod: null, GetMethod: { } getter } && HasCode(getter);
 
         /// <summary>True if the application has marked a member as one that is not stored, for any serializer.</summary>
-        public bool IsTransient =>
-            member.CustomAttributes.Any(attribute => attribute.AttributeType.Name is "JsonIgnoreAttribute" or "IgnoreDataMemberAttribute")
-            || member.OwnField?.IsDefined(typeof(NonSerializedAttribute)) == true;
+        public bool IsTransient => member.OwnField?.IsDefined(typeof(NonSerializedAttribute)) == true || (!member.HasConditionalIgnore
+            && member.CustomAttributes.Any(attribute => attribute.AttributeType.Name is "JsonIgnoreAttribute" or "IgnoreDataMemberAttribute"));
+
+        /// <summary>True if the <c>[JsonIgnore]</c> of System.Text.Json only leaves out null or 0, which gives up no value.</summary>
+        public bool HasConditionalIgnore => member.GetCustomAttribute<JsonIgnoreAttribute>()?.Condition
+            is JsonIgnoreCondition.Never or JsonIgnoreCondition.WhenWritingNull or JsonIgnoreCondition.WhenWritingDefault;
 
         /// <summary>False for a member that is declared as not nullable.</summary>
         public bool MayBeNull => (member is PropertyInfo property

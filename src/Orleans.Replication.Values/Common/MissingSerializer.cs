@@ -6,8 +6,9 @@ namespace Orleans.Replication.Groups.States;
 internal static class MissingSerializer
 {
     private const string Remedy =
-        "Add [GenerateSerializer] to the type, and [Id(0)], [Id(1)] and so on to its members. The project of the type "
-        + "needs the package Microsoft.Orleans.Sdk.";
+        "Add [GenerateSerializer] to the type, and [Id(0)], [Id(1)] and so on to its members. A union needs "
+        + "[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties)] instead. The project of the type needs the package "
+        + "Microsoft.Orleans.Sdk.";
 
     /// <summary>True if a type or its base class has no serializer. Orleans has no exception type for the latter.</summary>
     public static bool IsCauseOf(Exception error) => error is CodecNotFoundException

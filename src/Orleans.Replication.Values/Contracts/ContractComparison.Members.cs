@@ -6,10 +6,6 @@ namespace Orleans.Replication.Serialization.Contracts;
 // The members of one class, and the values of one enum.
 internal sealed partial class ContractComparison
 {
-    private static MemberContract? FindByName(IEnumerable<MemberContract> members, string name) => members
-        .Where(member => member.Name.Equals(name, StringComparison.OrdinalIgnoreCase))
-        .OrderBy(member => member.Name != name).FirstOrDefault();
-
     private static bool HaveOneName(MemberContract one, MemberContract other) =>
         one.Name.Equals(other.Name, StringComparison.OrdinalIgnoreCase);
 
@@ -31,6 +27,10 @@ internal sealed partial class ContractComparison
 
         return shape;
     }
+
+    private MemberContract? FindByName(IEnumerable<MemberContract> members, string name) => members
+        .Where(member => member.Name.Equals(name, _now.IgnoresCase ? StringComparison.OrdinalIgnoreCase : StringComparison.Ordinal))
+        .OrderBy(member => member.Name != name).FirstOrDefault();
 
     private void CompareMembers(TypeContract former, TypeContract now, MemberPath path)
     {
@@ -175,7 +175,7 @@ internal sealed partial class ContractComparison
 
     private void CompareNames(TypeContract former, TypeContract now, MemberPath path)
     {
-        var names = now.Values.SelectMany(value => (string[])[value.Name, value.StoredName])
+        var names = now.Values.SelectMany(value => (string[])[_now.IsTextJson ? value.StoredName : value.Name, value.StoredName])
             .ToHashSet(StringComparer.OrdinalIgnoreCase);
         var live = former.Values.FindAll(value => !value.IsRetired);
         var lacking = live.Concat(former.RetiredByName).Where(value => !names.Contains(value.StoredName)).ToList();
@@ -186,8 +186,9 @@ internal sealed partial class ContractComparison
         var newNumbers = now.Values.ExceptBy(live.Select(value => value.Name), value => value.Name).Select(value => value.Number).ToHashSet();
         if (lacking.Find(value => !value.IsRetired || newNumbers.Contains(value.Number)) is { } lost)
         {
+            var attribute = _now.IsTextJson ? "System.Text.Json.Serialization.JsonStringEnumMemberName(" : "EnumMember(Value = ";
             Break(path, $"stores {ShortNameOf(former.Type)}.{lost.Name} by its name, which no longer exists, so the record "
-                + $"cannot be read. Keep that value, or give its successor [EnumMember(Value = \"{lost.StoredName}\")].");
+                + $"cannot be read. Keep that value, or give its successor [{attribute}\"{lost.StoredName}\")].");
         }
     }
 

@@ -56,7 +56,8 @@ internal sealed partial class ContractComparison
             {
                 unclaimed.Remove(renamed);
                 Break(renamed.Path, $"looks like '{lost.Name}' with a new name, and would not get its stored value. If it is, give "
-                    + $"it [JsonProperty(\"{lost.Name}\")].{(_formerSet.HasMarks ? $" {DropRemedy(lost)}" : "")}");
+                    + $"it [{(_now.IsTextJson ? "System.Text.Json.Serialization.JsonPropertyName" : "JsonProperty")}(\"{lost.Name}\")]."
+                    + $"{(_formerSet.HasMarks ? $" {DropRemedy(lost)}" : "")}");
             }
             else if (_formerSet.HasMarks && (FindLoss(lost) ?? FindHindrance(lost)) is { } problem)
             {
@@ -72,7 +73,8 @@ internal sealed partial class ContractComparison
             return "has another position, so it would lose its value. Give it its former position again.";
         if (lost.Owner.DeclaredNames.Contains(MemberNames.Loose(lost.Name)))
         {
-            var remedy = !IsBinary ? "Make it public again, or give it [JsonProperty]. Remove any [JsonIgnore]."
+            var remedy = _now.IsTextJson ? "Keep its stored name. Make it public again, or give it [JsonInclude]. Remove any [JsonIgnore]."
+                : !IsBinary ? "Make it public again, or give it [JsonProperty]. Remove any [JsonIgnore] or [field: NonSerialized]."
                 : lost.Member.HasId ? $"Give it [Id({lost.Member.Place.Id})] again."
                 : "Make it a parameter of the record again.";
             return $"is still declared, but no longer stored, so it would lose its value. {remedy}";

@@ -100,14 +100,18 @@ internal sealed partial class ContractComparison
 
     private static string ShortNameOf(StoredType type) => Uri.UnescapeDataString(type.Name.Split('.', '+')[^1].Split('`')[0]);
 
+    /// <summary>The case of a union can also be an enum, or a type without a contract.</summary>
+    private static bool IsClass(TypeContract? type) => type is { Kind: not TypeKind.Enum };
+
     private void Run()
     {
         if (_former.Format == StateContract.Other || _now.Format == StateContract.Other)
             return;
-        if (_former.IsBinary != _now.IsBinary)
+        if (_former.IsBinary != _now.IsBinary || _former.IsTextJson != _now.IsTextJson)
         {
-            _found.Breaks.Add($"It was stored {(_former.IsBinary ? "in the binary format" : "as JSON")}, which the provider's "
-                + "new serializer cannot read. Undo the change of the serializer.");
+            var form = _former.IsBinary ? "in the binary format" : _now.IsBinary ? "as JSON"
+                : _former.IsTextJson ? "by System.Text.Json" : "by Newtonsoft.Json";
+            _found.Breaks.Add($"It was stored {form}, which the provider's new serializer cannot read. Undo the change of the serializer.");
             return;
         }
 
@@ -170,7 +174,7 @@ internal sealed partial class ContractComparison
             Break(path, $"could be null, and is now {now}, which has no null. {KeepType}");
         else if (!TryCompare(stored, formerClass, read, nowClass, path, isNamed))
             BreakType(former, now, path);
-        else if (!IsBinary && now.IsNullable && !former.IsNullable)
+        else if (!IsBinary && !_now.IsTextJson && now.IsNullable && !former.IsNullable)
             Note(path, "has become nullable. JSON usually leaves out 0 and false, so such a stored value reads as null.");
     }
 
@@ -182,11 +186,13 @@ internal sealed partial class ContractComparison
         {
             if (isNamed)
                 RequireName(former, now, path);
+            if (former.IsUnion || now.IsUnion)
+                return TryCompareUnions(former, now, path);
             if (former.Kind == TypeKind.Enum)
                 CompareValues(former, stored.IsByName, now, read.IsByName, path);
             else
                 CompareClasses(former, now, path);
-            return true;
+            return !_now.IsTextJson || !stored.IsByName || read.IsByName;
         }
 
         if (former?.Kind is not (null or TypeKind.Enum) || now?.Kind is not (null or TypeKind.Enum))
@@ -203,7 +209,10 @@ internal sealed partial class ContractComparison
             return false;
         if (stored.Arguments.Length > 0)
             return TryCompareCollections(stored, read, path, isNamed);
-        if (isNamed ? stored.Name != read.Name : !FrameworkTypes.ReadsScalar(stored.Name, read.Name, IsBinary))
+        var fits = _now.IsTextJson
+            ? FrameworkTypes.ReadsTextJson(stored.Name, read.Name)
+            : FrameworkTypes.ReadsScalar(stored.Name, read.Name, IsBinary);
+        if (isNamed ? stored.Name != read.Name : !fits)
             return false;
         if (FrameworkTypes.Rounds(stored.Name, read.Name))
             Note(path, $"was stored as {stored}. As {read}, a large number is rounded.");
@@ -245,7 +254,7 @@ internal sealed partial class ContractComparison
     {
         if (!IsFirst(former, now, Visit.Subclasses))
             return;
-        var candidates = now.Subclasses.Select(Find).OfType<TypeContract>().Prepend(now)
+        var candidates = now.Subclasses.Select(Find).Where(IsClass).OfType<TypeContract>().Prepend(now)
             .Where(one => one.Kind != TypeKind.Abstract).ToList();
         if (former.Kind != TypeKind.Abstract)
         {
@@ -264,7 +273,7 @@ internal sealed partial class ContractComparison
     {
         var byName = candidates.ToLookup(one => one.Type.Text);
         var added = candidates.Where(one => one != now).ToHashSet();
-        foreach (var subclass in former.Subclasses.Concat(former.RetiredSubclasses).Select(FindFormer).OfType<TypeContract>())
+        foreach (var subclass in former.Subclasses.Concat(former.RetiredSubclasses).Select(FindFormer).Where(IsClass).OfType<TypeContract>())
         {
             var isRetired = former.RetiredSubclasses.Exists(one => one.Text == subclass.Type.Text);
             var successor = byName[subclass.Type.Text].Concat(candidates).FirstOrDefault(one => IsFoundBy(one, subclass.Name));
@@ -327,17 +336,19 @@ internal sealed partial class ContractComparison
     /// <summary>For binary values, these are the rules of Orleans.</summary>
     private bool IsFoundBy(TypeContract now, ClassName name) => IsBinary
         ? now.Aliases.Contains(name.Alias ?? Uri.UnescapeDataString(name.FullName)) || (name.Alias ?? name.FullName) == now.Type.Name
+        : _now.IsTextJson ? (name.Alias is null ? name.FullName == now.Type.Name : now.Aliases.Contains(name.Alias))
         : now.IsKnownAs(name);
 
     /// <summary>The rule of <see cref="TypeNames.DeclaredTypes"/>: JSON takes the declared class if no other can be meant.</summary>
     private bool IsOnlyChoice(TypeContract former, TypeContract now, ClassName name) =>
-        !IsBinary && name.Alias is null && now is { Kind: not TypeKind.Abstract, Aliases: [_, ..], Subclasses: [] }
+        !IsBinary && !_now.IsTextJson && name.Alias is null && now is { Kind: not TypeKind.Abstract, Aliases: [_, ..], Subclasses: [] }
         && (name.FullName != former.Type.Name || Find(former.Type) is null)
         && former.LiveMembers.All(member => FindByName(now.Members, member.Name) is not null);
 
     private string Show(ClassName name) => $"'{(IsBinary ? name.Alias : null) ?? Uri.UnescapeDataString(name.FullName)}'";
 
-    private string RenameAdvice(ClassName name) => IsBinary || name.Alias is not null
-        ? $"If it was renamed, give it [Alias(\"{name.Alias ?? Uri.UnescapeDataString(name.FullName)}\")]."
+    private string RenameAdvice(ClassName name) =>
+        _now.IsTextJson ? (name.Alias is null ? "" : $"Its [System.Text.Json.Serialization.JsonDerivedType] must keep the name in '{name.Alias}'.")
+        : IsBinary || name.Alias is not null ? $"If it was renamed, give it [Alias(\"{name.Alias ?? Uri.UnescapeDataString(name.FullName)}\")]."
         : $"If it was renamed, call AddRaftFormerTypeName(\"{Uri.UnescapeDataString(name.FullName)}\", typeof(NEW CLASS)).";
 }

@@ -42,6 +42,7 @@ internal sealed class ContractHistory : MemberHistory
 
     public override MemberHistory? Inside(Type owner, MemberKey member) => MembersOf(owner, member) switch
     {
+        _ when owner.UnionValue is not null => this,
         [_, ..] found when found.TrueForAll(one => one.Type.IsComputed) => null,
         var found => _places.Of(found.ConvertAll(one => one.Type)),
     };

@@ -1,11 +1,12 @@
 using System.Reflection;
-using System.Runtime.Serialization;
 using Newtonsoft.Json;
 using Newtonsoft.Json.Serialization;
 using Orleans.Replication.Serialization.Binary;
 using Orleans.Replication.Serialization.Classes;
 using Orleans.Replication.Serialization.Json;
+using Orleans.Replication.Serialization.TextJson;
 using Orleans.Runtime;
+using JsonSerializerOptions = System.Text.Json.JsonSerializerOptions;
 
 namespace Orleans.Replication.Serialization.Contracts;
 
@@ -39,12 +40,15 @@ internal sealed class ContractReader(string format, TypeModels models, ContractS
     public static ContractReader ForBinary(ContractSet set, KnownClasses classes) => new(StateContract.Binary, BinaryModels.Declared, set, classes);
 
     public static ContractReader ForJson(string format, JsonSerializerSettings settings, ContractSet set, KnownClasses classes) =>
-        new(format, new JsonModels(settings, ResolverOf(settings), plain: new()), set, classes)
+        new(format, new JsonModels(settings, ResolverOf(settings), new MarkedContracts()), set, classes)
         {
             Naming = settings.TypeNameHandling.HasFlag(TypeNameHandling.All) ? StoredNaming.All
                 : settings.TypeNameHandling.HasFlag(TypeNameHandling.Objects) ? StoredNaming.Objects
                 : StoredNaming.None,
         };
+
+    public static ContractReader ForTextJson(string format, JsonSerializerOptions options, ContractSet set, KnownClasses classes) =>
+        new(format, new TextJsonModels(options), set, classes) { Naming = StoredNaming.None };
 
     /// <summary>True if settings store each class as Orleans' own do. Such providers share the contracts of their classes.</summary>
     public static bool IsUsual(JsonSerializerSettings settings) => settings.TypeNameHandling == TypeNameHandling.All
@@ -89,24 +93,39 @@ internal sealed class ContractReader(string format, TypeModels models, ContractS
     private static TypeKind KindOf(Type type) => type switch
     {
         { IsEnum: true } => TypeKind.Enum,
-        { IsAbstract: true } => TypeKind.Abstract,
+        { IsAbstract: true } or { UnionValue: not null } => TypeKind.Abstract,
         { IsValueType: true } => TypeKind.Struct,
         _ => TypeKind.Class,
     };
 
-    private static void AddValues(Type type, TypeContract contract)
+    private void AddValues(Type type, TypeContract contract)
     {
         contract.Numbers = new(FrameworkTypes.NameOf(Enum.GetUnderlyingType(type)));
         if (type.Has<FlagsAttribute>())
             contract.Marks.Add(ContractMarks.Flags);
         foreach (var (field, number) in EnumValues.Of(type))
         {
-            var renamed = contract.Format == StateContract.Binary ? null : field.GetCustomAttribute<EnumMemberAttribute>()?.Value;
+            var renamed = models.StoredNameOf(field);
             contract.Values.Add(new(field.Name, number, string.IsNullOrEmpty(renamed) ? field.Name : renamed));
         }
     }
 
-    private IEnumerable<Type> SubclassesOf(Type type) => IsBinary ? classes.SubclassesOf(type) : classes.JsonSubclassesOf(type);
+    private IEnumerable<Type> SubclassesOf(Type type) => IsBinary ? classes.SubclassesOf(type)
+        : models is TextJsonModels ? models.Of(type).Subclasses?.Select(one => one.Type).Where(one => one != type && !one.IsAbstract) ?? []
+        : classes.JsonSubclassesOf(type);
+
+    /// <summary>Returns the types of the values that a union can hold. A case may have subclasses, or be a union itself.</summary>
+    private List<Type> CasesOf(Type union)
+    {
+        List<Type> found = [union];
+        for (var at = 0; at < Math.Min(found.Count, MaxNestedInstances); at++)
+        {
+            var inner = found[at].UnionValue is not null ? found[at].UnionCases : found[at].IsOfApplication ? SubclassesOf(found[at]) : [];
+            found.AddRange([.. inner.Except(found)]);
+        }
+
+        return found.FindAll(one => one.UnionValue is null && !(one.IsAbstract && one.IsOfApplication));
+    }
 
     private StoredType TypeOf(Type type) => _types.TryGetValue(type, out var known) ? known : _types[type] = Create(type);
 
@@ -151,8 +170,8 @@ internal sealed class ContractReader(string format, TypeModels models, ContractS
         var isOwnClass = type is { IsEnum: false, IsArray: false, IsOfApplication: true };
         var isKnown = model switch
         {
-            ClassModel members => !members.IsIncomplete || type.IsAbstract,
-            CollectionModel or AbstractModel => true,
+            ClassModel members => !members.IsIncomplete || type.IsAbstract || type.UnionValue is not null,
+            CollectionModel or AbstractModel or InlineUnionModel => true,
             ScalarModel or OpaqueModel => false,
         };
         if (conversion > Conversion.Fixed || (isOwnClass && !isKnown))
@@ -193,14 +212,19 @@ internal sealed class ContractReader(string format, TypeModels models, ContractS
         {
             var contract = new TypeContract(format, KindOf(type), name) { DeclaredNames = type.IsEnum ? [] : MemberNames.DeclaredIn(type) };
             contract.IsChangedByCopy = type.IsReplacedToChange;
-            contract.Aliases.AddRange(type.GetCustomAttributes<AliasAttribute>(inherit: false).Select(one => one.Alias));
+            contract.IsUnion = type.UnionValue is not null;
+            contract.Aliases.AddRange(models is TextJsonModels
+                ? models.Of(type).StoredNames
+                : type.GetCustomAttributes<AliasAttribute>(inherit: false).Select(one => one.Alias));
             if (type.IsEnum)
                 AddValues(type, contract);
+            else if (contract.IsUnion)
+                AddCases(type, contract);
             else if (!type.IsAbstract && models.Of(type) is ClassModel members)
                 AddMembers(members, contract);
             else if (!type.IsAbstract && models.Of(type) is CollectionModel items)
                 AddItems(items, contract);
-            if (!IsBinary)
+            if (models is JsonModels)
                 contract.FormerNames.AddRange(classes.FormerNamesOf(type).Select(StoredType.Escape));
             if (!type.IsSealed)
                 contract.Subclasses.AddRange(SubclassesOf(type).Select(TypeOf));
@@ -211,6 +235,13 @@ internal sealed class ContractReader(string format, TypeModels models, ContractS
             // For example, the assembly of an attribute is missing.
             return new(format, TypeKind.Opaque, name);
         }
+    }
+
+    private void AddCases(Type union, TypeContract contract)
+    {
+        contract.Subclasses.AddRange(CasesOf(union).Select(TypeOf));
+        if (models.FindObstacle(union) is { } obstacle)
+            contract.Obstacles.Add($"A stored value {obstacle}");
     }
 
     private void AddItems(CollectionModel model, TypeContract contract)
@@ -231,6 +262,9 @@ internal sealed class ContractReader(string format, TypeModels models, ContractS
             contract.Members.Add(new("base", TypeOf(parent)));
         foreach (var member in model.Members.Where(one => one.Key.Name != "" && (one.IsWritten || one.IsRead)))
         {
+            var isPlain = member is { IsRead: true, IsConditional: false, Conversion: Conversion.None, InnerConversion: Conversion.None };
+            if (isPlain && member is { Declared: { } declared, Type.UnionValue: null } && models.FindObstacleIn(member.Type) is { } obstacle)
+                contract.Obstacles.Add($"The member {MemberNames.InSource(declared)} {obstacle}");
             if (!member.IsIdMember)
                 contract.Members.Add(Describe(member));
             else if (member.IsRead && !contract.Members.Exists(one => one.Name == member.Key.Name && !one.Type.IsComputed))

@@ -140,7 +140,12 @@ internal static class ContractRules
     public static IEnumerable<string> FindUnchecked(IEnumerable<DeclaredContract> states) =>
         from own in states.Where(own => own.OtherSerializer is not null).DistinctBy(own => own.Place)
         select $"The provider '{own.Place}' has the serializer {own.OtherSerializer!.Name}, which no contract can describe. So an "
-            + "edit that loses its stored values is not found. Contracts cover Orleans' default JSON and its binary serializer.";
+            + "edit that loses its stored values is not found. Contracts cover Orleans' three serializers.";
+
+    /// <summary>Describes each member that can never be stored. That is no error, because the member may always be null.</summary>
+    public static IEnumerable<string> FindObstacles(IEnumerable<DeclaredContract> states) => states
+        .SelectMany(own => own.Build.TypesIn(own.State.Format, own.State.Type)).SelectMany(type => type.Obstacles).Distinct()
+        .Select(obstacle => $"{obstacle} Each write with such a value is refused.");
 
     /// <summary>For a state without records: nothing can be misread, and no former member needs to be remembered.</summary>
     public static ContractVerdict WithoutRecords(ContractVerdict verdict) => verdict with

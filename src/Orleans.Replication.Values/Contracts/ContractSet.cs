@@ -41,8 +41,8 @@ internal readonly record struct StateAddress(string GrainType, string StateName,
 
 /// <summary>A declared state, and the type that it stores.</summary>
 /// <param name="Format">
-/// <c>binary</c>, <c>json</c>, or <c>other</c> for a serializer of the application. JSON with settings of its own has the
-/// provider as a suffix, because it can store a class differently.
+/// <c>binary</c>, <c>json</c>, <c>text-json</c>, or <c>other</c> for a serializer of the application. JSON with settings of its own has
+/// the provider as a suffix, because it can store a class differently.
 /// </param>
 internal sealed record StateContract(StateAddress Address, string Format, StoredNaming Naming, StoredType Type)
 {
@@ -50,7 +50,14 @@ internal sealed record StateContract(StateAddress Address, string Format, Stored
     public const string Json = "json";
     public const string Other = "other";
 
+    /// <summary>System.Text.Json, with names that are read only in their case, and with names that are read in any case.</summary>
+    public const string TextJson = "text-json", TextJsonInAnyCase = "text-json-any-case";
+
     public bool IsBinary => Format == Binary;
+
+    public bool IsTextJson => Format.StartsWith(TextJson, StringComparison.Ordinal);
+
+    public bool IgnoresCase => !IsTextJson || Format.StartsWith(TextJsonInAnyCase, StringComparison.Ordinal);
 }
 
 /// <summary>A stored member of a class.</summary>
@@ -105,6 +112,12 @@ internal sealed record TypeContract(string Format, TypeKind Kind, StoredType Typ
 
     /// <summary>The members that JSON reads only from cluster version 9 on (<see cref="Json.IdMembers"/>). They are remarks.</summary>
     public List<MemberContract> IdMembers { get; init; } = [];
+
+    /// <summary>True for a union of C#. Its kind is abstract, and its cases are its <see cref="Subclasses"/>. It is a remark.</summary>
+    public bool IsUnion { get; set; }
+
+    /// <summary>Says for each member that can never be stored why that is so. The text does not have these.</summary>
+    public List<string> Obstacles { get; init; } = [];
 
     /// <summary>All known subclasses that are not abstract, at any depth.</summary>
     public List<StoredType> Subclasses { get; init; } = [];

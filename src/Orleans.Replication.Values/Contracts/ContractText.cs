@@ -21,6 +21,7 @@ internal static partial class ContractText
     private const string Required = "required";
     private const string Remark = "#+";
     private const string IdMember = "id-member";
+    private const string Union = "union";
 
     /// <summary>See <see cref="ContractSet.HasMarks"/>.</summary>
     private const string WithMarks = "with-marks";
@@ -128,6 +129,7 @@ internal static partial class ContractText
     [
         .. type.Members.Where(member => member is { IsObsolete: true, IsRetired: false }).Select(one => $"obsolete {Escape(one.Name)}"),
         .. type.IdMembers.Select(RemarkOf),
+        .. type.IsUnion ? [Union] : (string[])[],
         .. type.Members.Where(member => member.IsFilled).Select(one => $"filled {KeyOf(one, type)}"),
         .. type.Members.Where(member => member.IsKept).Select(one => $"kept {KeyOf(one, type)}"),
         .. type.Members.Where(member => member.WasDropped).Select(one => $"dropped {KeyOf(one, type)}"),
@@ -259,6 +261,9 @@ internal static partial class ContractText
             case [("filled" or "kept" or "dropped") and var word, var key]:
                 if (type.Members.FindIndex(member => KeyOf(member, type) == key) is >= 0 and var index)
                     type.Members[index] = With(type.Members[index], word);
+                break;
+            case [Union]:
+                type.IsUnion = true;
                 break;
             case [Retired, "getter", var name]:
                 type.Computed.Add(Plain(name));

@@ -66,6 +66,10 @@ internal static class FrameworkTypes
         bool Widens(string[] row) => row.Contains(stored) && Array.IndexOf(row, now) > Array.IndexOf(row, stored);
     }
 
+    /// <summary>Like <see cref="ReadsScalar"/>, for System.Text.Json. It reads no number as a text.</summary>
+    public static bool ReadsTextJson(string stored, string now) =>
+        ReadsScalar(stored, now, isBinary: false) && !(IsNumber(stored) && now == "string");
+
     /// <summary>True if JSON reads each integer of a type as a fraction, but rounds large ones.</summary>
     public static bool Rounds(string stored, string now) =>
         (stored, now) is ("int" or "uint" or "long" or "ulong", "float") or ("long" or "ulong", "double");

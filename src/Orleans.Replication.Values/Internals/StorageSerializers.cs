@@ -1,4 +1,5 @@
 using System.Reflection;
+using Microsoft.Extensions.Options;
 using Newtonsoft.Json;
 using Orleans.Serialization;
 using Orleans.Storage;
@@ -6,7 +7,7 @@ using Orleans.Storage;
 namespace Orleans.Replication.Internals;
 
 /// <summary>
-/// What Orleans' two serializers for storage were created with. An application can give each provider its own, so the
+/// What Orleans' three serializers for storage were created with. An application can give each provider its own, so the
 /// silo's services do not show that. A subclass may write anything, and is left alone.
 /// </summary>
 internal static class StorageSerializers
@@ -17,6 +18,9 @@ internal static class StorageSerializers
         FieldOf<JsonGrainStorageSerializer, OrleansJsonSerializer>("_orleansJsonSerializer");
 
     private static readonly Part<FieldInfo> Settings = FieldOf<OrleansJsonSerializer, JsonSerializerSettings>("settings");
+
+    private static readonly Part<FieldInfo> TextJson =
+        FieldOf<SystemTextJsonGrainStorageSerializer, IOptions<SystemTextJsonGrainStorageSerializerOptions>>("options");
 
     /// <returns>Null for another serializer, or if the part is missing.</returns>
     public static Serializer? FindBinary(InternalParts parts, IGrainStorageSerializer? serializer) =>
@@ -41,6 +45,16 @@ internal static class StorageSerializers
         return parts.Find(Json)!.GetValue(serializer) is { } json
             ? (JsonSerializerSettings?)parts.Find(Settings)!.GetValue(json)
             : null;
+    }
+
+    /// <returns>Null for another serializer.</returns>
+    /// <exception cref="NotSupportedException">The part is missing, so stored members would not be kept.</exception>
+    public static System.Text.Json.JsonSerializerOptions? FindTextJson(InternalParts parts, IGrainStorageSerializer? serializer)
+    {
+        if (serializer is not SystemTextJsonGrainStorageSerializer)
+            return null;
+        parts.Require("A provider with System.Text.Json", TextJson);
+        return ((IOptions<SystemTextJsonGrainStorageSerializerOptions>)parts.Find(TextJson)!.GetValue(serializer)!).Value.JsonSerializerOptions;
     }
 
     /// <summary>Finds a field by its type, so that a later Orleans may rename it.</summary>

@@ -9,7 +9,7 @@ namespace Orleans.Replication.Serialization.Json;
 
 /// <summary>
 /// Adds to a contract the members with an [Id] that Orleans' JSON loses: those that are not public, and those without a setter.
-/// From then on, each counts as a member with a private setter.
+/// From then on, each counts as a member with a private setter. So does the value of a union.
 /// </summary>
 /// <remarks>A field that a written getter returns is not written again. The getter's value is read into that field.</remarks>
 internal static class IdMembers
@@ -22,7 +22,7 @@ internal static class IdMembers
     public static bool IsSetThroughField(JsonProperty property) => Added.TryGetValue(property, out var field) && field is not null;
 
     /// <summary>False if each member with an [Id] is public and can be set. That is faster to find out than a contract.</summary>
-    public static bool MayBeIn(Type type) => !DeclaredIn(type).All(member =>
+    public static bool MayBeIn(Type type) => type.UnionValue is not null || !DeclaredIn(type).All(member =>
         member is PropertyInfo { GetMethod.IsPublic: true, SetMethod.IsPublic: true } or FieldInfo { IsPublic: true, IsInitOnly: false });
 
     /// <param name="create">The resolver's method that creates a property.</param>
@@ -30,6 +30,13 @@ internal static class IdMembers
     {
         if (contract.MemberSerialization == MemberSerialization.Fields)
             return;
+        if (contract.CreatedType.UnionValue?.OwnField is { } @case && probe.Form >= ExactMark.Newest && JsonMember.Of(contract)
+            .FirstOrDefault(member => member.Declared.Name == nameof(IUnion.Value)) is { Property: var value })
+        {
+            value.ValueProvider = new UnionSetter(value.ValueProvider!, @case);
+            Added.Add(value, @case);
+        }
+
         var written = JsonMember.Of(contract).Select(member => (Member: member, Field: FieldOf(member))).ToList();
         foreach (var declared in DeclaredIn(contract.CreatedType))
         {
@@ -110,7 +117,7 @@ internal static class IdMembers
     }
 
     /// <summary>The usual contracts with these members, for code that only looks at names and types.</summary>
-    internal sealed class Resolver(JsonProbe probe) : DefaultContractResolver
+    internal sealed class Resolver(JsonProbe probe) : MarkedContracts
     {
         protected override JsonObjectContract CreateObjectContract(Type objectType)
         {

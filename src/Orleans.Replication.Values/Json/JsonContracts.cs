@@ -31,10 +31,11 @@ internal sealed class JsonContracts : DefaultContractResolver
     private readonly JsonAdvice _advice;
     private readonly Form _former;
     private readonly Form _whole;
+    private readonly Form _newest;
     private readonly KnownTypeNames? _typeNames;
     private Tuple<Delegate, IContractResolver?>? _defaults;
 
-    private JsonContracts(JsonSerializerSettings given, JsonInternals internals, JsonAdvice advice)
+    private JsonContracts(JsonSerializerSettings given, JsonInternals internals, JsonAdvice advice, Func<bool> mayUseNewest)
     {
         _given = given;
         _internals = internals;
@@ -42,11 +43,15 @@ internal sealed class JsonContracts : DefaultContractResolver
         if (given.SerializationBinder is OrleansJsonSerializationBinder binder && binder.GetType() == typeof(OrleansJsonSerializationBinder))
             _typeNames = new(binder);
         _former = CreateForm(new(given));
-        _whole = CreateForm(new(given) { StoresAll = true });
+        _whole = CreateForm(new(given) { Form = ExactMark.Whole });
+        _newest = CreateForm(new(given) { Form = ExactMark.Newest, MayUseNewest = mayUseNewest });
     }
 
+    /// <inheritdoc cref="JsonProbe.MayUseNewest"/>
+    public Func<bool> MayUseNewest => _newest.Probe.MayUseNewest;
+
     /// <summary>The contracts that may have written a record. Most records do not show which of them it was.</summary>
-    public IContractResolver[] Writers => [_whole.Writing, _former.Writing];
+    public IContractResolver[] Writers => [_newest.Writing, _former.Writing];
 
     /// <summary>The application's handler of errors. A serializer does not show it.</summary>
     public EventHandler<Newtonsoft.Json.Serialization.ErrorEventArgs>? ErrorHandler =>
@@ -57,9 +62,11 @@ internal sealed class JsonContracts : DefaultContractResolver
     private IContractResolver? Own => OwnOf(_given) ?? FindDefault();
 
     /// <summary>Returns a copy of Orleans' JSON serializer with these contracts. Returns any other one as it is.</summary>
-    public static IGrainStorageSerializer AddTo(IGrainStorageSerializer serializer, InternalParts parts, JsonAdvice advice)
+    /// <param name="mayUseNewest">See <see cref="MayUseNewest"/>. Null if no other release reads the records.</param>
+    public static IGrainStorageSerializer AddTo(
+        IGrainStorageSerializer serializer, InternalParts parts, JsonAdvice advice, Func<bool>? mayUseNewest = null)
     {
-        if (StorageSerializers.FindJson(parts, serializer) is not { } given || Create(given, parts, advice) is not { } contracts)
+        if (StorageSerializers.FindJson(parts, serializer) is not { } given || Create(given, parts, advice, mayUseNewest) is not { } contracts)
             return serializer;
 
         // The list is shared, because an application may add a converter after the start.
@@ -69,10 +76,10 @@ internal sealed class JsonContracts : DefaultContractResolver
     }
 
     /// <returns>Null if the settings have a resolver already.</returns>
-    public static JsonContracts? Create(JsonSerializerSettings given, InternalParts parts, JsonAdvice advice)
+    public static JsonContracts? Create(JsonSerializerSettings given, InternalParts parts, JsonAdvice advice, Func<bool>? mayUseNewest)
     {
         if ((given.ContractResolver ?? JsonConvert.DefaultSettings?.Invoke()?.ContractResolver) is not { } own)
-            return new(given, new(parts), advice);
+            return new(given, new(parts), advice, mayUseNewest ?? (static () => true));
         if (own is not JsonContracts && given.DefaultValueHandling == DefaultValueHandling.Ignore)
             advice.OwnResolver(own.GetType());
         return null;
@@ -121,11 +128,11 @@ internal sealed class JsonContracts : DefaultContractResolver
         return true;
     }
 
-    public override JsonContract ResolveContract(Type type) => (Own ?? _whole.Writing).ResolveContract(type);
+    public override JsonContract ResolveContract(Type type) => (Own ?? _newest.Writing).ResolveContract(type);
 
     public JsonReading Read(JsonRecord record)
     {
-        var form = record.IsMarked ? _whole : _former;
+        var form = record.Form switch { ExactMark.Newest => _newest, ExactMark.Whole => _whole, _ => _former };
         var contracts = form.Idle.TryDequeue(out var idle) ? idle : new(form.Probe, _shared, _advice, this);
         try
         {
@@ -186,7 +193,7 @@ internal sealed class JsonContracts : DefaultContractResolver
     private JsonConverter? FindReadingConverter(Type type) =>
         _given.Converters.FirstOrDefault(one => one.CanConvert(type)) is { CanWrite: false } found ? found : null;
 
-    /// <summary>The contracts for the records before cluster version 9, or for those from it on.</summary>
+    /// <summary>The contracts for one form of records (<see cref="ExactMark"/>).</summary>
     private sealed record Form(JsonProbe Probe, WritingContracts Writing)
     {
         /// <summary>It has as many as there have been reads at the same time.</summary>

@@ -9,30 +9,38 @@ namespace Orleans.Replication.Serialization.Json;
 /// <summary>Orleans' JSON serializer with the settings of one provider, as they are at one moment.</summary>
 internal sealed class JsonFormat : StoredFormat
 {
+    private const string Upgrade = "That is stored from cluster version 10 on, when all silos run this release.";
+
     private readonly JsonModels _models;
 
     /// <summary>Null if the settings are so unusual that nothing is proven.</summary>
     private readonly PlainJsonClasses? _plain;
 
+    /// <summary>Null if the records are not corrected.</summary>
+    private readonly JsonContracts? _contracts;
+
     public JsonFormat(JsonSerializerSettings settings)
         : this(new JsonModels(settings, JsonContracts.FindOwn(settings)))
     {
-        var isUsual = !_models.HasOwnResolver && JsonConvert.DefaultSettings is null && PlainJsonClasses.AreUsual(settings);
-        if (settings.ContractResolver is JsonContracts && isUsual)
+        _contracts = _models.HasOwnResolver ? null : settings.ContractResolver as JsonContracts;
+        if (_contracts is not null && JsonConvert.DefaultSettings is null && PlainJsonClasses.AreUsual(settings))
             _plain = new(settings.SerializationBinder);
     }
 
     private JsonFormat(JsonModels models)
         : base(models) => _models = models;
 
-    /// <inheritdoc cref="JsonModels.IsCurrent"/>
-    public bool IsCurrent => _models.IsCurrent;
-
     public override bool ReservesKeys => true;
+
+    public override string UsualCauses => "JSON cannot read a collection expression in a member or getter of an interface type, or the "
+        + "keys $type and $ref. Store a List, and mark a computed getter [Newtonsoft.Json.JsonIgnore]. A constructor needs parameters with "
+        + "the names of its members.";
+
+    private bool AwaitsUpgrade => _contracts?.MayUseNewest() == false;
 
     public override ProvenMember[]? ProveClass(Type type)
     {
-        if (_plain is null || HasConverter(type) || Of(type) is not { Mode: ComparisonMode.Parts } compared)
+        if (_plain is null || HasConverter(type) || Of(type) is not { Mode: ComparisonMode.Parts, HasCode: false, Unstored: [] } compared)
             return null;
         var members = _plain.Prove(type, HasConverter);
         var isWhole = members is not null && members.All(one => one.Member.IsAutomatic)
@@ -50,19 +58,28 @@ internal sealed class JsonFormat : StoredFormat
     /// <summary>A converter may fail at null, as Orleans' one for grain references does.</summary>
     public override bool KeepsNull(Type declared) => !HasConverter(declared);
 
-    public override string RemedyFor(MemberInfo member)
+    public override string RemedyFor(MemberInfo member, object? value)
     {
+        var exempt = HowToExempt(member, "Newtonsoft.Json.JsonIgnore");
+        if (member.DeclaringType!.HasItems)
+            return $"JSON stores only the items of a collection. Keep the collection in a member of the class. {exempt}";
         var isSet = member is FieldInfo { IsPublic: true, IsInitOnly: false } or PropertyInfo { SetMethod.IsPublic: true };
-        if (!isSet && !member.IsDefined(typeof(JsonPropertyAttribute)))
-        {
-            var remedy = !_models.HasOwnResolver && !member.IsDefined(typeof(IdAttribute)) ? "an [Id]" : "a setter and [JsonProperty]";
-            return $"Give it {remedy}. If it need not be stored, mark it [JsonIgnore].";
-        }
-
-        return "If it has an initial value, remove that, and set it when you create the state. Otherwise JSON may not know its type: "
-            + "store an array, a List, a Dictionary, or a class with a constructor that JSON can call."
+        var hasId = member.IsDefined(typeof(IdAttribute));
+        if (!isSet && !member.IsDefined(typeof(JsonPropertyAttribute)) && (_contracts is null || !hasId))
+            return $"Give it {(_contracts is null ? "a setter and [Newtonsoft.Json.JsonProperty]" : "an [Id] (namespace Orleans)")}. {exempt}";
+        if (value is null && _contracts is not null && !member.MayBeNull)
+            return $"{(AwaitsUpgrade ? $"{Upgrade} Until then, declare" : "Declare")} it nullable.";
+        if (value is not null && Scalars.IsJsonTree(value.GetType()))
+            return "JSON changes a text in it that looks like a date, and the names $id, $ref and $type. Store its text.";
+        return "If it has an initial value, remove that, and set it when you create the state. No setter or callback may reset it. Otherwise "
+            + "JSON may not know its type: store an array, a List, a Dictionary, or a class with a constructor that JSON can call."
             + (_models.HasOwnResolver ? " With your own resolver, a stack must be a list." : "");
     }
+
+    public override string RemedyForUnion(Type union) =>
+        _contracts is null ? "With your own resolver, a union needs a [Newtonsoft.Json.JsonConverter]."
+        : AwaitsUpgrade ? $"It holds a union. {Upgrade}"
+        : $"JSON stores no type for a number, a text or a date. Wrap each such case of {union.Name} in a record with [GenerateSerializer].";
 
     protected override bool IsConverted(Type type)
     {
@@ -72,8 +89,6 @@ internal sealed class JsonFormat : StoredFormat
             return true;
         return base.IsConverted(type) || (type.IsValueType && base.IsConverted(NullableOf(type)));
     }
-
-    protected override bool LooksStored(MemberInfo member) => member.IsDefined(typeof(IdAttribute));
 
     /// <summary>The application decides with an attribute, or by leaving a member out in its resolver.</summary>
     protected override IEnumerable<MemberInfo> LeftOutOf(Type type)

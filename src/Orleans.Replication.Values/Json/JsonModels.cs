@@ -1,9 +1,15 @@
+using System.ComponentModel;
 using System.Reflection;
 using System.Runtime.CompilerServices;
+using System.Runtime.Serialization;
 using Newtonsoft.Json;
 using Newtonsoft.Json.Converters;
 using Newtonsoft.Json.Serialization;
 using Orleans.Replication.Serialization.Classes;
+using JsonDocument = System.Text.Json.JsonDocument;
+using JsonElement = System.Text.Json.JsonElement;
+using JsonNode = System.Text.Json.Nodes.JsonNode;
+using TypeName = System.Reflection.Metadata.TypeName;
 
 namespace Orleans.Replication.Serialization.Json;
 
@@ -16,7 +22,7 @@ namespace Orleans.Replication.Serialization.Json;
 /// </param>
 internal sealed class JsonModels(JsonSerializerSettings settings, IContractResolver? own, DefaultContractResolver? plain = null) : TypeModels
 {
-    private readonly JsonProbe _probe = new(settings, plain);
+    private readonly JsonProbe _probe = new(settings, plain) { Form = ExactMark.Newest };
     private readonly Delegate? _defaults = JsonConvert.DefaultSettings;
     private readonly int _converters = settings.Converters.Count;
 
@@ -25,8 +31,7 @@ internal sealed class JsonModels(JsonSerializerSettings settings, IContractResol
 
     public bool HasOwnResolver => own is not null;
 
-    /// <summary>False after the application has added a converter, a resolver or default settings, as in a startup task.</summary>
-    public bool IsCurrent => settings.Converters.Count == _converters && ReferenceEquals(JsonConvert.DefaultSettings, _defaults)
+    public override bool IsCurrent => settings.Converters.Count == _converters && ReferenceEquals(JsonConvert.DefaultSettings, _defaults)
         && JsonContracts.FindOwn(settings)?.GetType() == own?.GetType();
 
     /// <summary>Has each member that is stored, also the <see cref="IdMembers"/>.</summary>
@@ -36,6 +41,22 @@ internal sealed class JsonModels(JsonSerializerSettings settings, IContractResol
 
     /// <summary>Returns the converter of a type, from its attribute or from the settings.</summary>
     public JsonConverter? ConverterOf(Type type) => DeclaredConverterOf(type) ?? Serializer.Converters.FirstOrDefault(one => one.CanConvert(type));
+
+    /// <summary>True if Newtonsoft.Json stores a type in a form of its own: as a text, or as it does a union of F#.</summary>
+    public bool HasOwnForm(Type type, out bool isText)
+    {
+        var contract = Resolver.ResolveContract(type);
+        isText = contract is JsonStringContract;
+        return isText || contract is JsonISerializableContract or JsonDynamicContract or { InternalConverter: not null };
+    }
+
+    public override string? StoredNameOf(FieldInfo value) => value.GetCustomAttribute<EnumMemberAttribute>()?.Value;
+
+    public override Type? FindNamed(string name)
+    {
+        var parsed = TypeName.Parse(name, new() { MaxNodes = int.MaxValue });
+        return Serializer.SerializationBinder.BindToType(parsed.AssemblyName?.FullName, parsed.FullName);
+    }
 
     public override Conversion ConversionOf(Type type)
     {
@@ -81,6 +102,27 @@ internal sealed class JsonModels(JsonSerializerSettings settings, IContractResol
             },
             _ => type.AsScalar is { } scalar ? new ScalarModel(scalar) : new OpaqueModel(type),
         };
+    }
+
+    protected override string? CreateObstacle(Type type)
+    {
+        if (IsUsualList(type) || (type.IsAbstract && !type.IsAssignableTo(typeof(JsonNode))))
+            return null;
+        var problem = Resolver.ResolveContract(type) switch
+        {
+            _ when type == typeof(JsonElement) || type == typeof(JsonDocument) || type.IsAssignableTo(typeof(JsonNode)) =>
+                "Store its text, from GetRawText() or ToJsonString(), or select Orleans' serializer for System.Text.Json.",
+            JsonDictionaryContract { DictionaryKeyType: { } key } when Of(key) is ClassModel { Type.IsAbstract: false }
+                && !TypeDescriptor.GetConverter(key).CanConvertFrom(typeof(string)) =>
+                "Use texts or numbers as keys, or give the class of the keys a [System.ComponentModel.TypeConverter].",
+            JsonDictionaryContract when !_probe.CanCreate(type) => "Store a Dictionary.",
+            JsonObjectContract when type.Definition == typeof(Memory<>) || type.Definition == typeof(ReadOnlyMemory<>)
+                || type.Definition == typeof(PriorityQueue<,>) => "Store an array or a List.",
+            JsonObjectContract when type.IsOfApplication && !_probe.CanCreate(type) =>
+                "Give it a constructor without parameters, or mark one [Newtonsoft.Json.JsonConstructor].",
+            _ => null,
+        };
+        return problem is null ? null : $"has the type {type}, which Orleans' JSON serializer cannot store. {problem}";
     }
 
     /// <summary>Orleans' converters and the names of enums give each value back.</summary>

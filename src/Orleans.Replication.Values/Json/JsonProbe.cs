@@ -15,14 +15,20 @@ internal sealed class JsonProbe(JsonSerializerSettings given, DefaultContractRes
     /// <summary>It grows only with the classes of the program.</summary>
     private static readonly ConcurrentDictionary<Type, PropertyInfo?> ReadOnlyFlags = [];
 
-    public static DefaultContractResolver Plain { get; } = new();
+    public static DefaultContractResolver Plain { get; } = new MarkedContracts();
 
     public DefaultContractResolver Contracts { get; } = contracts ?? Plain;
 
     public JsonSerializerSettings Given => given;
 
-    /// <summary>True for the forms of cluster version 9 (docs/reference/formats.md). Earlier forms are only read.</summary>
-    public bool StoresAll { get; init; }
+    /// <summary>The form of the records (<see cref="ExactMark"/>). Writes use the newest contracts, and earlier forms are only read.</summary>
+    public int Form { get; init; } = ExactMark.Unmarked;
+
+    /// <summary>False while a silo of an earlier release may read a new record.</summary>
+    public Func<bool> MayUseNewest { get; init; } = static () => false;
+
+    /// <summary>True for the forms from cluster version 9 on.</summary>
+    public bool StoresAll => Form >= ExactMark.Whole;
 
     public bool WritesIds => given.PreserveReferencesHandling.HasFlag(PreserveReferencesHandling.Objects);
 
@@ -80,11 +86,12 @@ internal sealed class JsonProbe(JsonSerializerSettings given, DefaultContractRes
     public bool StoresAllOf(JsonObjectContract contract) => StoresAll && contract.ItemConverter is null
         && contract.CreatedType.IsOfApplication && FindConverter(contract.CreatedType) is null;
 
-    /// <summary>True if the 0, false or null of a member is stored whatever its initial value is. No code can refuse it.</summary>
+    /// <summary>True if the 0, false or null of a member can be stored whatever its initial value is. No code can refuse it.</summary>
     public bool StoresDefault(JsonMember member)
     {
         var property = member.Property;
-        if (!StoresAll || member is not { IsPlain: true, HasSimpleType: true, Property.Converter: null }
+        var isCovered = member.HasSimpleType || (Form >= ExactMark.Newest && !member.Type.IsValueType);
+        if (!StoresAll || !isCovered || member is not { IsPlain: true, Property.Converter: null }
             || !member.Declared.DeclaringType!.IsOfApplication || !StoresAllOf(member.Owner)
             || FindConverter(member.Type) is not null)
             return false;
@@ -98,8 +105,8 @@ internal sealed class JsonProbe(JsonSerializerSettings given, DefaultContractRes
         return member.Type.IsPrimitive || member.Default is Enum or decimal or Guid or TimeSpan || ReadsDefault(member);
     }
 
-    /// <summary>True for a text whose null is stored and read, also if the member is not declared nullable.</summary>
-    public bool StoresNull(JsonMember member) => member.Type == typeof(string) && StoresDefault(member);
+    /// <summary>True if a stored null is read, also if the member is not declared nullable.</summary>
+    public bool StoresNull(JsonMember member) => !member.Type.IsValueType && StoresDefault(member);
 
     /// <summary>Returns what an empty record is read as.</summary>
     /// <returns>Null if the class refuses that, or if its constructor would get values that nobody has stored.</returns>

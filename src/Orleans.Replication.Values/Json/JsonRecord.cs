@@ -28,7 +28,7 @@ internal sealed partial class JsonRecord(ReadOnlyMemory<byte> bytes, Type type, 
     public Type Type => type;
 
     /// <inheritdoc cref="ExactMark"/>
-    public bool IsMarked => ExactMark.IsIn(bytes.Span);
+    public int Form => ExactMark.FormOf(bytes.Span);
 
     private JsonSerializer Serializer => field ??= createSerializer();
 

@@ -1,4 +1,3 @@
-using System.Buffers.Binary;
 using System.Collections;
 using System.ComponentModel;
 using System.Reflection;
@@ -20,10 +19,6 @@ internal sealed partial class PlainJsonClasses(ISerializationBinder? binder)
 {
     /// <summary>Initial objects can contain each other.</summary>
     private const int MaxInitialDepth = 3;
-
-    // Instructions of ECMA-335, partition III.
-    private const byte Nop = 0x00, LoadThis = 0x02, LoadFirst = 0x03, LoadThird = 0x05, LoadArgument = 0x0E;
-    private const byte Call = 0x28, Return = 0x2A, StoreField = 0x7D;
 
     private static readonly JsonSerializer Usual = new();
 
@@ -137,47 +132,12 @@ internal sealed partial class PlainJsonClasses(ISerializationBinder? binder)
             return false;
         var parameters = constructor.GetParameters();
         if (Array.Exists(parameters, parameter => parameter.GetCustomAttributes(inherit: false).Any(one => one is JsonPropertyAttribute))
-            || FindAssignments(constructor) is not { } fields || fields.Count != parameters.Length)
+            || !Constructors.OnlyAssign(constructor))
             return false;
 
-        var assigned = parameters.Select(parameter => members.Find(member => member.Type == parameter.ParameterType
-            && member.Declared.Name.Equals(parameter.Name, StringComparison.OrdinalIgnoreCase)
-            && fields[parameter.Position].Name == $"<{member.Declared.Name}>k__BackingField")).ToList();
+        var assigned = parameters.Select(parameter => members.Find(member =>
+            member.Declared is PropertyInfo && member.Declared.Name.Equals(parameter.Name, StringComparison.OrdinalIgnoreCase))).ToList();
         var hasDistinctNames = members.DistinctBy(member => member.Declared.Name, StringComparer.OrdinalIgnoreCase).Count() == members.Count;
         return hasDistinctNames && !assigned.Contains(null) && members.Except(assigned).All(member => member!.Property.Writable);
-    }
-
-    /// <returns>The field for the position of each parameter; null if the constructor does anything else.</returns>
-    private static Dictionary<int, FieldInfo>? FindAssignments(ConstructorInfo constructor)
-    {
-        Dictionary<int, FieldInfo> fields = [];
-        ReadOnlySpan<byte> code = constructor.GetMethodBody()?.GetILAsByteArray();
-        while (true)
-        {
-            (int Position, int Length) load;
-            switch (code = code.TrimStart(Nop))
-            {
-                case [Return]:
-                    return fields;
-                case [LoadThis, Call, _, _, _, _, ..] when Resolve(code[2..]) is ConstructorInfo { DeclaringType.BaseType: null }:
-                    code = code[(2 + sizeof(int))..];
-                    continue;
-                case [LoadThis, >= LoadFirst and <= LoadThird and var instruction, StoreField, ..]:
-                    load = (instruction - LoadFirst, 3);
-                    break;
-                case [LoadThis, LoadArgument, var number, StoreField, ..]:
-                    load = (number - 1, 4);
-                    break;
-                default:
-                    return null;
-            }
-
-            if (Resolve(code[load.Length..]) is not FieldInfo field || !fields.TryAdd(load.Position, field))
-                return null;
-            code = code[(load.Length + sizeof(int))..];
-        }
-
-        MemberInfo? Resolve(ReadOnlySpan<byte> token) => constructor.Module.ResolveMember(
-            BinaryPrimitives.ReadInt32LittleEndian(token), constructor.DeclaringType!.GenericTypeArguments, genericMethodArguments: null);
     }
 }

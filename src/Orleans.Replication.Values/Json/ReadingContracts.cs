@@ -11,7 +11,7 @@ namespace Orleans.Replication.Serialization.Json;
 /// <param name="probe">With <see cref="JsonProbe.StoresAll"/>, these contracts are for records with an <see cref="ExactMark"/>.</param>
 /// <param name="writing">It reviews each class, also in a process that only reads.</param>
 internal sealed class ReadingContracts(JsonProbe probe, SharedObjects shared, JsonAdvice advice, JsonContracts writing)
-    : DefaultContractResolver
+    : MarkedContracts
 {
     private readonly Dictionary<Type, MemberSwitch[]> _switches = [];
     private JsonReading? _current;

@@ -50,7 +50,7 @@ internal sealed class StoredDefaults(JsonProbe probe, SharedObjects shared, Json
     {
         foreach (var member in JsonMember.Of(contract))
         {
-            if (!(member.Property.Writable || member.IsParameter) || !probe.StoresDefault(member))
+            if (!(member.Property.Writable || member.IsParameter) || !member.HasSimpleType || !probe.StoresDefault(member))
                 continue;
             if ((member.Property.DefaultValueHandling ?? probe.Given.DefaultValueHandling) != DefaultValueHandling.Include)
                 _simple[member.Property] = true;
@@ -76,6 +76,9 @@ internal sealed class StoredDefaults(JsonProbe probe, SharedObjects shared, Json
         {
             if (member.HasPrivateSetter && !member.Property.Writable && !member.IsParameter)
                 advice.CannotCreate(member);
+            if (member is { HasSimpleType: false, IsParameter: false, Property.Writable: true, Declared.MayBeNull: false } && probe.StoresNull(member)
+                && (blanks.First is null || member.ValueIn(blanks.First) is not null))
+                ExactMark.StoreNull(member, probe.Given);
             if (blanks.First is null)
                 MarkWithoutBlank(member);
             else if (member.HoldsValue)

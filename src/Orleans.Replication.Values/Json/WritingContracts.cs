@@ -13,7 +13,7 @@ namespace Orleans.Replication.Serialization.Json;
 /// </summary>
 /// <param name="prepare">Gets each new contract.</param>
 internal sealed class WritingContracts(
-    JsonProbe probe, StoredDefaults defaults, JsonAdvice advice, Action<JsonContract> prepare) : DefaultContractResolver
+    JsonProbe probe, StoredDefaults defaults, JsonAdvice advice, Action<JsonContract> prepare) : MarkedContracts
 {
     private readonly ConcurrentDictionary<Type, JsonContract> _marked = [];
 
@@ -57,6 +57,13 @@ internal sealed class WritingContracts(
         {
             var isWanted = property.ShouldSerialize;
             property.ShouldSerialize = owner => JsonWatch.MayGoDeeper() && isWanted?.Invoke(owner) != false;
+        }
+
+        // The [JsonIgnore] of System.Text.Json may only hide a stored value from the web. But a getter that throws has no value.
+        if (member is { IsAutomatic: false, IsTransient: true } && property.ValueProvider is { } values)
+        {
+            var isWanted = property.ShouldSerialize;
+            property.ShouldSerialize = owner => isWanted?.Invoke(owner) != false && JsonProbe.Try(() => values.GetValue(owner) ?? this) is not null;
         }
 
         return property;

@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Buffers.Binary;
 using System.Collections;
+using System.Collections.Concurrent;
 using System.Globalization;
 using System.Text;
 using Orleans.Replication.Serialization.Binary;
@@ -25,6 +26,9 @@ internal sealed class BinaryRecords(RecordedTypes types, SerializerSessionPool s
     private const int MaxSurrogates = 4;
 
     private readonly BinaryModels _models = new(sessions.CodecProvider);
+
+    /// <summary>It grows only with the types of the program.</summary>
+    private readonly ConcurrentDictionary<Type, ClassModel?> _unions = [];
 
     /// <remarks>The recorded shapes show that. A record without them is older than any build that can return.</remarks>
     public override bool MayHaveUnknown(Type declared, ReadOnlySpan<byte> record)
@@ -71,7 +75,12 @@ internal sealed class BinaryRecords(RecordedTypes types, SerializerSessionPool s
         return [.. bytes.WrittenSpan, Marker, .. Encoding.Latin1.GetBytes(string.Concat(shapes))];
     }
 
-    public override ClassModel? ClassOf(Type type) => _models.Of(type) is ClassModel { IsIncomplete: false } model ? model : null;
+    public override ClassModel? ClassOf(Type type) => _models.Of(type) switch
+    {
+        ClassModel { IsIncomplete: false } model => model,
+        ClassModel model => _unions.GetOrAdd(model.Type, DescribeUnion),
+        _ => null,
+    };
 
     public override List<ItemNodes>? ItemsOf(RecordNode node, Type collection)
     {
@@ -113,6 +122,11 @@ internal sealed class BinaryRecords(RecordedTypes types, SerializerSessionPool s
             _ => null,
         };
     }
+
+    /// <summary>The model of a union has no member, because its stored shape has none. But a record leads through it to the case.</summary>
+    private static ClassModel? DescribeUnion(Type type) => type.UnionValue is { } value
+        ? new(type, () => [new(value.Name, default, typeof(object), value) { Getter = value.Getter }], isFree: _ => false) { TakesAnyKey = true }
+        : null;
 
     /// <summary>True if a shape has each member of another one, at any depth.</summary>
     private static bool Covers(WireShape shape, WireShape other, HashSet<(WireShape, WireShape)> seen) =>

@@ -105,6 +105,7 @@ internal sealed class BoundRecord
 
     private void Bind(RecordNode node, object? value)
     {
+        value = _format.StoredFormOf(value);
         if (value is null || node.Type is not null || (node.Fields is null && value is not string))
             return;
         RuntimeHelpers.EnsureSufficientExecutionStack();
@@ -115,7 +116,7 @@ internal sealed class BoundRecord
         if (_format.ClassOf(node.Type) is { } owner)
             BindMembers(node, owner, value);
         else if (ItemsOf(node) is { } stored && Enumerate((IEnumerable)value, hasKeys: stored[0].Key is not null) is { } items)
-            BindItems(stored, items);
+            BindItems(stored, items.ConvertAll(item => item with { Value = _format.StoredFormOf(item.Value) }));
     }
 
     private void BindMembers(RecordNode node, ClassModel owner, object value)

@@ -1,20 +1,17 @@
-using System.Collections;
 using System.Collections.Concurrent;
-using System.Reflection.Metadata;
 using System.Runtime.CompilerServices;
 using System.Text;
 using System.Text.Json;
-using Newtonsoft.Json;
 using Orleans.Replication.Raft.StateMachine;
 using Orleans.Replication.Serialization.Classes;
-using Orleans.Replication.Serialization.Json;
 using Orleans.Replication.Serialization.Records;
 
 namespace Orleans.Replication.Serialization.Kept;
 
-/// <summary>The records of Orleans' JSON serializer, with the settings of one provider.</summary>
+/// <summary>The records of one provider with either of Orleans' JSON serializers.</summary>
 /// <remarks>A name that starts with <c>$</c> describes the record. It is never a member.</remarks>
-internal sealed class JsonRecords(JsonSerializerSettings settings) : RecordFormat
+/// <param name="createModels">Returns the models for the settings as they are now.</param>
+internal sealed class JsonRecords(Func<TypeModels> createModels) : RecordFormat
 {
     /// <summary>The names come from records, so their number has a limit. Further ones are resolved each time.</summary>
     private const int MaxNames = 4096;
@@ -24,7 +21,7 @@ internal sealed class JsonRecords(JsonSerializerSettings settings) : RecordForma
     private readonly ConcurrentDictionary<Type, Layout> _layouts = [];
     private readonly ConcurrentDictionary<byte[], Layout?> _named = new(ByteKeyComparer.Instance);
 
-    private JsonModels Models => field = field is { IsCurrent: true } ? field : new(settings, JsonContracts.FindOwn(settings));
+    private TypeModels Models => field = field is { IsCurrent: true } ? field : createModels();
 
     public override bool MayHaveUnknown(Type declared, ReadOnlySpan<byte> record)
     {
@@ -33,7 +30,7 @@ internal sealed class JsonRecords(JsonSerializerSettings settings) : RecordForma
             var reader = JsonNodes.Open(record);
             return reader.Read() && HasUnknown(ref reader, LayoutOf(declared));
         }
-        catch (Exception error) when (error is System.Text.Json.JsonException or InvalidOperationException)
+        catch (Exception error) when (error is JsonException or InvalidOperationException)
         {
             // Only Newtonsoft.Json reads it, as one with a bare NaN.
             return false;
@@ -46,6 +43,9 @@ internal sealed class JsonRecords(JsonSerializerSettings settings) : RecordForma
         JsonNodes.Write(record.Root, resolve);
 
     public override ClassModel? ClassOf(Type type) => LayoutOf(type).Class;
+
+    public override object? StoredFormOf(object? value) =>
+        value is IUnion union && LayoutOf(value.GetType()).Union is not null ? StoredFormOf(union.Value) : value;
 
     public override List<ItemNodes>? ItemsOf(RecordNode node, Type collection)
     {
@@ -73,14 +73,14 @@ internal sealed class JsonRecords(JsonSerializerSettings settings) : RecordForma
     {
         if (Nullable.GetUnderlyingType(type) is { } bare)
             return LayoutOf(bare);
-        if (type == typeof(object) || (type.IsAbstract && !type.IsAssignableTo(typeof(IEnumerable))))
-            return Opaque;
         try
         {
             var models = Models;
             return (models.ConversionOf(type) == Conversion.None ? models.Of(type) : null) switch
             {
-                ClassModel { Members: not null } members => new() { Class = members, IsFinal = type.IsSealed },
+                (ClassModel or AbstractModel) and var parent when type.IsAbstract || type == typeof(object) => new() { Parent = parent },
+                ClassModel { Members: not null } members => new() { Class = members, Parent = members, IsFinal = type.IsSealed },
+                InlineUnionModel union => new() { Union = union },
                 CollectionModel { InnerConversion: Conversion.None } items =>
                     new() { Item = items.Item ?? typeof(object), HasKeys = items.HasTextKeys, IsFinal = !items.HasTextKeys && !type.IsAbstract },
                 _ => Opaque,
@@ -100,8 +100,7 @@ internal sealed class JsonRecords(JsonSerializerSettings settings) : RecordForma
             return layout;
         try
         {
-            var parsed = TypeName.Parse(Encoding.UTF8.GetString(name), new() { MaxNodes = int.MaxValue });
-            var type = Models.Serializer.SerializationBinder.BindToType(parsed.AssemblyName?.FullName, parsed.FullName);
+            var type = Models.FindNamed(Encoding.UTF8.GetString(name));
             layout = type is null ? null : LayoutOf(type);
         }
         catch (Exception error) when (error is not OutOfMemoryException)
@@ -118,6 +117,8 @@ internal sealed class JsonRecords(JsonSerializerSettings settings) : RecordForma
     private bool HasUnknown(ref Utf8JsonReader reader, Layout layout)
     {
         RuntimeHelpers.EnsureSufficientExecutionStack();
+        if (layout.Union is { } union && reader.TokenType is JsonTokenType.StartObject or JsonTokenType.StartArray)
+            return FindCase(reader, union) is not { } @case || HasUnknown(ref reader, @case);
         if (reader.TokenType == JsonTokenType.StartObject)
             return HasUnknownMember(ref reader, layout);
         if (reader.TokenType != JsonTokenType.StartArray)
@@ -132,10 +133,32 @@ internal sealed class JsonRecords(JsonSerializerSettings settings) : RecordForma
         return false;
     }
 
+    /// <param name="reader">A copy, which a classifier may move.</param>
+    private Layout? FindCase(Utf8JsonReader reader, InlineUnionModel union)
+    {
+        if (union.Classifier is { } classify)
+            return classify(ref reader) is { } found ? LayoutOf(found) : null;
+        var isList = reader.TokenType == JsonTokenType.StartArray;
+        return union.Cases.Select(LayoutOf).FirstOrDefault(one => one != Opaque && isList == one is { Item: not null, HasKeys: false });
+    }
+
     private bool HasUnknownMember(ref Utf8JsonReader reader, Layout layout)
     {
+        // Without a name for the subclass, only the object shows which members a record may have.
+        if (layout.Parent?.Subclasses?.Any(one => one.Name is null) == true)
+            return true;
         while (reader.Read() && reader.TokenType == JsonTokenType.PropertyName)
         {
+            if (layout.Parent is { Discriminator: { } discriminator, Subclasses: { } subclasses } && reader.ValueTextEquals(discriminator))
+            {
+                reader.Read();
+                var stored = reader.TokenType == JsonTokenType.String ? reader.GetString() : Encoding.UTF8.GetString(reader.ValueSpan);
+                if (Array.Find(subclasses, one => one.Name == stored) is not { } subclass)
+                    return true;
+                layout = LayoutOf(subclass.Type);
+                continue;
+            }
+
             var name = reader.ValueSpan;
             var inner = layout.HasKeys ? layout.Item : null;
             if (name is not [(byte)'$', ..] && layout.Class is { } owner && !layout.TryFind(ref reader, owner, out inner))
@@ -164,6 +187,11 @@ internal sealed class JsonRecords(JsonSerializerSettings settings) : RecordForma
         private readonly ConcurrentDictionary<byte[], Type?> _members = new(concurrencyLevel: 1, capacity: 8, ByteKeyComparer.Instance);
 
         public ClassModel? Class { get; init; }
+
+        /// <summary>Has the subclasses that may stand in this place.</summary>
+        public TypeModel? Parent { get; init; }
+
+        public InlineUnionModel? Union { get; init; }
 
         public Type? Item { get; init; }
 

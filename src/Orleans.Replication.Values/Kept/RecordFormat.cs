@@ -32,6 +32,9 @@ internal abstract class RecordFormat
     /// <returns>Null for a scalar, for a collection, and if code of the application decides what is stored.</returns>
     public abstract ClassModel? ClassOf(Type type);
 
+    /// <summary>Returns the object whose members a record has in the place of a value. That may be the case of a union.</summary>
+    public virtual object? StoredFormOf(object? value) => value;
+
     /// <returns>Null if the items cannot be found.</returns>
     public abstract List<ItemNodes>? ItemsOf(RecordNode node, Type collection);
 

@@ -8,9 +8,12 @@ namespace Orleans.Replication.Serialization.RoundTrips;
 /// <summary>Orleans' binary serializer. It writes each member with an id, and a reader overwrites each of them.</summary>
 internal sealed class BinaryFormat(ICodecProvider codecs) : StoredFormat(new BinaryModels(codecs))
 {
+    public override bool KeepsComparers => true;
+
     public override ProvenMember[]? ProveClass(Type type)
     {
-        if (Of(type) is not { Mode: ComparisonMode.Parts, HasItems: false } compared || BinaryModels.ClassOf(type) is not { } model)
+        if (Of(type) is not { Mode: ComparisonMode.Parts, HasItems: false, HasCode: false, Unstored: [] } compared
+            || BinaryModels.ClassOf(type) is not { } model)
             return null;
         var levels = type.OwnLevels.ToList();
         var isGenerated = levels.TrueForAll(StoresEachId) && (type.IsValueType || levels[^1].BaseType == typeof(object));
@@ -24,15 +27,19 @@ internal sealed class BinaryFormat(ICodecProvider codecs) : StoredFormat(new Bin
     /// <summary>An enum may be stored as its number.</summary>
     public override bool KeepsType(Type declared, Type actual) => !actual.IsEnum && !IsConverted(declared);
 
-    public override bool KeepsNull(Type declared) => !IsConverted(declared);
+    public override string RemedyFor(MemberInfo member, object? value) => member.IsDefined(typeof(IdAttribute))
+        ? "If its class has [OmitDefaultMemberValues], remove that attribute or the initial value. No setter or callback may reset it."
+        : $"Give it an [Id] (namespace Orleans). {HowToExempt(member, "field: System.NonSerialized")}";
 
-    public override string RemedyFor(MemberInfo member) => member.IsDefined(typeof(IdAttribute))
-        ? "If its class has [OmitDefaultMemberValues], remove that attribute or the initial value."
-        : "Give it an [Id]. If it need not be stored, mark it [NonSerialized], or a property [field: NonSerialized].";
+    /// <summary>A surrogate is a converter of the application. Any other foreign codec is a serializer whose rules are unknown.</summary>
+    protected override TypeModel ModelOf(Type type) =>
+        base.ModelOf(type) is OpaqueModel && type.IsOfApplication && BinaryModels.SurrogateOf(type, codecs) is null
+            ? UnknownModels.Instance.Of(type)
+            : base.ModelOf(type);
 
     /// <summary>A public member that holds a value looks stored. Other fields without an id may be caches.</summary>
-    protected override bool LooksStored(MemberInfo member) =>
-        member is FieldInfo { IsPublic: true, IsInitOnly: false } or PropertyInfo { GetMethod.IsPublic: true } && member.OwnField is not null;
+    protected override bool LooksStored(MemberInfo member) => member.DeclaringType!.Has<GenerateSerializerAttribute>()
+        && member is FieldInfo { IsPublic: true, IsInitOnly: false } or PropertyInfo { GetMethod.IsPublic: true } && member.OwnField is not null;
 
     private static bool StoresEachId(Type level) =>
         level.Has<GenerateSerializerAttribute>() && !level.IsDefined(typeof(OmitDefaultMemberValuesAttribute));

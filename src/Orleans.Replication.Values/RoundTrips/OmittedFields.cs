@@ -10,46 +10,46 @@ namespace Orleans.Replication.Serialization.RoundTrips;
 /// it has neither an <c>[Id]</c> nor <c>[NonSerialized]</c>. That alone is no loss: a constructor or a setter may restore it.
 /// </summary>
 /// <remarks>These rules compare only fields and items, so no getter of the application runs.</remarks>
-internal sealed class OmittedFields : ComparisonRules
+internal sealed class OmittedFields(bool seeksOmitted) : ComparisonRules
 {
     /// <summary>A generic class can have members of ever larger types.</summary>
     private const int MaxTypes = 1024;
 
-    private static readonly OmittedFields Rules = new();
+    private static readonly OmittedFields Seeking = new(seeksOmitted: true);
 
     /// <summary>It grows only with the classes of the program.</summary>
     private static readonly ConcurrentDictionary<Type, bool> Declaring = [];
 
+    /// <summary>With these rules, a difference in any field counts, whether a serializer stores it or not.</summary>
+    public static OmittedFields AllFields { get; } = new(seeksOmitted: false);
+
+    public override bool SeeksUnstoredFields => seeksOmitted;
+
     /// <summary>True if a value has an omitted field: in a declared type, or in a subclass that it holds.</summary>
     /// <param name="namesTypes">False if each object has its declared type. The objects are then not visited.</param>
-    /// <param name="limit">Null to visit the whole value.</param>
-    public static bool AreIn(object root, bool namesTypes, WorkLimit? limit = null) =>
-        AreDeclaredIn(root.GetType()) || (namesTypes && new ValueComparison(Rules, limit).Contains(root, AreDeclaredIn));
+    public static bool AreIn(object root, bool namesTypes) =>
+        AreDeclaredIn(root.GetType())
+        || (namesTypes && new ValueComparison(Seeking).Search(root, type => AreDeclaredIn(type) ? type.Name : null) is not null);
 
     /// <summary>Returns the name of an omitted field with another value in the decoded copy; null if there is none.</summary>
-    public static string? FindLost(object root, object copy) => FindAllLost(root, copy, limit: null).Select(NameOf).FirstOrDefault();
-
-    /// <inheritdoc cref="ValueComparison.FindLost"/>
-    public static IEnumerable<MemberInfo> FindAllLost(object root, object copy, WorkLimit? limit) =>
-        new ValueComparison(Rules, limit).FindLost(root, copy);
-
-    /// <summary>Returns the name in the source. The compiler puts that of a property or a parameter in angle brackets.</summary>
-    public static string NameOf(MemberInfo field) => $"{field.DeclaringType}.{field.Name.TrimStart('<').Split('>')[0]}";
+    public static string? FindLost(object root, object copy) =>
+        new ValueComparison(Seeking).Find(root, copy)?.Member is { } field ? MemberNames.InSource(field) : null;
 
     /// <summary>Returns the fields of a class and of its base classes, without those that are marked as caches.</summary>
-    public static IEnumerable<FieldInfo> FieldsOf(Type type) => Rules.Of(type).Members.Cast<FieldInfo>();
+    public static IEnumerable<FieldInfo> FieldsOf(Type type) => AllFields.Of(type).Members.Cast<FieldInfo>();
 
     protected override ComparedType Describe(Type type)
     {
         if (IsScalar(type))
-            return new(type, ComparisonMode.Scalar, []);
+            return new(type, ComparisonMode.Scalar, []) { MayHoldUnstored = false };
         var stored = BinaryModels.ClassOf(type)?.Members.Select(member => member.Declared!.OwnField).ToHashSet();
         var fields = type.Levels.TakeWhile(level => !level.IsRuntimeCollection).SelectMany(level => level.OwnMembers).OfType<FieldInfo>()
             .Where(field => stored?.Contains(field) == true || !field.IsDefined(typeof(NonSerializedAttribute))).ToList();
-        return new(type, ComparisonMode.Parts, [.. fields])
+        var omitted = fields.FindAll(field => seeksOmitted && stored?.Contains(field) == false && !field.DeclaringType!.IsOfRuntime);
+        return new(type, ComparisonMode.Parts, [.. fields.Except(omitted)])
         {
-            Omitted = [.. fields.Where(field => stored?.Contains(field) == false && !field.DeclaringType!.IsOfRuntime)],
-            MayHoldOmitted = stored is not null || !PartsOf(type).All(IsScalar),
+            Unstored = [.. omitted.Select(field => new UnstoredField(field, Readers: []))],
+            MayHoldUnstored = stored is not null || !PartsOf(type).All(IsScalar),
         };
     }
 
@@ -63,7 +63,7 @@ internal sealed class OmittedFields : ComparisonRules
         List<Type> types = [root];
         for (var i = 0; i < Math.Min(types.Count, MaxTypes); i++)
         {
-            if (Rules.Of(types[i]).Omitted.Length > 0)
+            if (Seeking.Of(types[i]).Unstored.Length > 0)
                 return true;
             var fields = BinaryModels.ClassOf(types[i]) is null ? [] : FieldsOf(types[i]);
             types.AddRange([.. PartsOf(types[i]).Concat(fields.Select(field => field.FieldType)).Except(types)]);

@@ -115,10 +115,19 @@ internal sealed class RoundTripProof(StoredFormat format)
 
         // Other keys may lose their equality, or have no text.
         if (type.Definition == typeof(HashSet<>) && type.Parts[0].Is(TypeTraits.Key))
-            return CheckItems(collection, type.Parts[0], walk, Check);
+            return WithComparer(CheckItems(collection, type.Parts[0], walk, Check));
         if (type.Definition == typeof(Dictionary<,>) && type.Parts[0].Is(TypeTraits.Key))
-            return CheckItems(collection, typeof(KeyValuePair<,>).MakeGenericType(type.Parts), walk, CheckEntry);
+            return WithComparer(CheckItems(collection, typeof(KeyValuePair<,>).MakeGenericType(type.Parts), walk, CheckEntry));
         return null;
+
+        Expression? WithComparer(Expression? items)
+        {
+            if (items is null || format.KeepsComparers)
+                return items;
+            var comparer = Convert(Property(collection, nameof(HashSet<>.Comparer)), typeof(object));
+            var usual = Property(null, typeof(EqualityComparer<>).MakeGenericType(type.Parts[0]), nameof(EqualityComparer<>.Default));
+            return Both(OrElse(ReferenceEqual(comparer, usual), ReferenceEqual(comparer, Constant(StringComparer.Ordinal))), items);
+        }
     }
 
     private Expression? CheckItems(Expression collection, Type itemType, Expression walk, Func<Expression, Expression, Expression> check)

@@ -1,4 +1,6 @@
+using System.Collections;
 using System.Reflection;
+using System.Runtime.CompilerServices;
 using Orleans.Replication.Serialization.Classes;
 
 namespace Orleans.Replication.Serialization.RoundTrips;
@@ -13,8 +15,14 @@ internal readonly record struct ProvenMember(MemberInfo Member, bool HasInitial 
 /// </summary>
 internal abstract class StoredFormat(TypeModels models) : ComparisonRules
 {
-    /// <summary>The properties of types such as <c>Memory</c> and <c>PriorityQueue</c> that a lost content changes.</summary>
-    private static readonly string[] Signs = ["Count", "Length"];
+    /// <summary>False after the application has changed the settings of the serializer.</summary>
+    public bool IsCurrent => models.IsCurrent;
+
+    /// <summary>True if a set or a dictionary always comes back with its comparer.</summary>
+    public virtual bool KeepsComparers => false;
+
+    /// <summary>The usual reasons why the serializer cannot read what it has written. Its own error rarely shows them.</summary>
+    public virtual string UsualCauses => "";
 
     /// <summary>Returns the members of a class whose objects always come back if these do; null for any other class.</summary>
     public abstract ProvenMember[]? ProveClass(Type type);
@@ -23,58 +31,104 @@ internal abstract class StoredFormat(TypeModels models) : ComparisonRules
     public abstract bool ProveBuiltIn(Type type);
 
     /// <summary>True if an object keeps its type in a place that declares another one.</summary>
-    public abstract bool KeepsType(Type declared, Type actual);
+    public virtual bool KeepsType(Type declared, Type actual) => false;
 
     /// <summary>True if null comes back from a place of this type that has no initial value.</summary>
-    public abstract bool KeepsNull(Type declared);
+    public virtual bool KeepsNull(Type declared) => !IsConverted(declared);
+
+    public override string? FindObstacle(Type type) => models.FindObstacle(type);
+
+    /// <inheritdoc cref="TypeModels.FindObstacleIn"/>
+    public string? FindObstacleIn(Type type) => models.FindObstacleIn(type);
+
+    /// <summary>Returns the sentence that says how the application gives a value up.</summary>
+    /// <param name="ignore">The full name of the serializer's own attribute for that.</param>
+    protected static string HowToExempt(MemberInfo member, string ignore) => member switch
+    {
+        FieldInfo { Name: ['<', ..] } when member.Name.EndsWith(">P", StringComparison.Ordinal) =>
+            "For that, keep the parameter in a field. If it need not be stored, mark that field [System.NonSerialized].",
+        FieldInfo { IsPublic: false, Name: not ['<', ..] } => "If it need not be stored, mark it [System.NonSerialized].",
+        _ => $"If it need not be stored, mark it [{ignore}].",
+    };
 
     protected virtual bool IsConverted(Type type) => models.ConversionOf(type) == Conversion.Custom;
 
     /// <summary>True for a declared member that the application expects back, even if the serializer does not write it.</summary>
-    protected abstract bool LooksStored(MemberInfo member);
+    protected virtual bool LooksStored(MemberInfo member) => member.IsDefined(typeof(IdAttribute));
 
     /// <summary>Returns further members of which the application decides whether they come back.</summary>
     protected virtual IEnumerable<MemberInfo> LeftOutOf(Type type) => [];
+
+    /// <summary>Returns what is known of a class. That is only asked for the classes of the application and of Orleans.</summary>
+    protected virtual TypeModel ModelOf(Type type) => models.Of(type);
 
     protected override ComparedType Describe(Type type)
     {
         if (IsConverted(type))
             return new(type, ComparisonMode.Converted, []);
-        if (type.Is(TypeTraits.BuiltIn))
+        if (type.AsScalar is { Column: not null } || Scalars.IsJsonTree(type))
             return new(type, ComparisonMode.Scalar, []);
+        if (type.UnionValue is { } value)
+            return new(type, ComparisonMode.Parts, [value]) { IsHolder = true, IsUnion = true };
+        if (type.IsTuple || type.Is(TypeTraits.Wrapper))
+            return new(type, ComparisonMode.Parts, [.. type.GetFields(ReflectionExtensions.Own)]) { IsHolder = true };
+        if (type.IsAssignableTo(typeof(Delegate)) || type.Namespace?.StartsWith("System.Threading", StringComparison.Ordinal) == true)
+            return new(type, ComparisonMode.Opaque, []);
 
-        var isOwnClass = type is { IsOfApplication: true, IsArray: false } && !type.Name.StartsWith('<');
-        var members = isOwnClass ? FindMembers(models.Of(type)) : type.HasItems ? [] : FindFields(type);
-        return members is null ? new(type, ComparisonMode.Opaque, []) : new(type, ComparisonMode.Parts, members) { IsHolder = !isOwnClass };
+        // The name of a file-local class starts like that of a class which the compiler makes.
+        if (type.IsOfRuntime && (type.IsArray || !type.IsOfApplication || type.Has<CompilerGeneratedAttribute>()))
+        {
+            return type.IsAssignableTo(typeof(IEnumerable))
+                ? new(type, ComparisonMode.Parts, []) { HasItems = true }
+                : new(type, ComparisonMode.Library, []) { Getters = PublicGetters.OfLibrary(type) };
+        }
+
+        var model = ModelOf(type);
+        var isVisible = model is (ClassModel or CollectionModel) and not { InnerConversion: Conversion.Custom }
+            && (type.IsOfApplication || models.ConversionOf(type) == Conversion.None);
+        return isVisible ? DescribeClass(model) : new(type, ComparisonMode.Opaque, []);
     }
 
-    private static MemberInfo[]? FindFields(Type type)
+    /// <summary>Returns the fields of a class that no compared member stands for. A delegate is no data.</summary>
+    private static IEnumerable<FieldInfo> OtherFieldsOf(TypeModel model, List<MemberInfo> compared) =>
+        from field in model.Type.OwnLevels.SelectMany(level => level.OwnMembers).OfType<FieldInfo>()
+        where !field.FieldType.IsAssignableTo(typeof(Delegate)) && !compared.Exists(member => member.IsAutomatic && member.OwnField == field)
+
+        // The items are compared, whatever holds them.
+        where model is not CollectionModel || field.FieldType == typeof(string) || !field.FieldType.IsAssignableTo(typeof(IEnumerable))
+        select field;
+
+    private ComparedType DescribeClass(TypeModel model)
     {
-        var fields = type.GetFields(ReflectionExtensions.Own);
-        if (type.IsTuple || type.Is(TypeTraits.Wrapper) || (type.IsValueType && Array.TrueForAll(fields, field => field.FieldType.IsPrimitive)))
-            return [.. fields];
+        var type = model.Type;
+        var all = Array.FindAll((model as ClassModel)?.Members ?? [], one => one.Declared is not null);
+        var written = Array.FindAll(all, one => one is { IsWritten: true, IsIdMember: false });
 
-        // The inside of any other type is unknown. But its size shows a serializer that has stored none of it.
-        MemberInfo[] signs = [.. type.GetProperties().Where(property => Signs.Contains(property.Name))];
-        return signs.Length > 0 ? signs : null;
-    }
+        // A getter such as "Items => _items" counts if the reader fills it.
+        var stored = written.Where(one => one.HoldsValue || (one.IsRead && one.ShowsField)).Select(one => one.Declared!).ToList();
+        var declared = type.OwnLevels.SelectMany(level => level.OwnMembers).Where(one => one is FieldInfo or PropertyInfo { CanRead: true }).ToList();
+        var expected = stored.Union(declared.Where(LooksStored)).ToList();
+        var decided = written.Where(one => one.IsConditional || one.Conversion == Conversion.Custom || one.InnerConversion == Conversion.Custom);
+        var exempt = declared.Union(stored).Where(member => member.IsTransient).Union(decided.Select(one => one.Declared!)).Union(LeftOutOf(type))
+            .ToList();
+        var compared = expected.Except(exempt).ToList();
+        var fields = OtherFieldsOf(model, compared).ToLookup(field => exempt.Exists(member => IsFieldOf(member, field)));
+        return new(type, ComparisonMode.Parts, [.. compared])
+        {
+            HasItems = type.HasItems || model is CollectionModel,
+            HasCode = model.HasCallbacks || expected.Exists(member =>
+                member.HasSetterWithCode && (member.Has<IdAttribute>() || (stored.Contains(member) && !member.IsTransient))),
+            Model = model as ClassModel,
+            Unsettable = [.. compared.Where(member => member is PropertyInfo { IsAutomatic: true } && !IsRead(member))],
+            Unstored = [.. fields[false].Select(field => new UnstoredField(field, PublicGetters.ReadersOf(field, type, compared)))],
+            Exempt = [.. fields[true]],
+            Getters = fields.Contains(false) ? PublicGetters.Of(type, except: [.. compared, .. exempt]) : [],
+        };
 
-    /// <summary>Returns the members of an application's class that must come back; null if its code decides what is read.</summary>
-    private MemberInfo[]? FindMembers(TypeModel model)
-    {
-        if (model is not (ClassModel or CollectionModel) or { HasCallbacks: true } or { InnerConversion: Conversion.Custom })
-            return null;
-        var written = Array.FindAll((model as ClassModel)?.Members ?? [], one => one is { IsWritten: true, IsIdMember: false, Declared: not null });
-        var stored = written.Where(one => one.HoldsValue).Select(one => one.Declared!).ToList();
-        var expected = model.Type.OwnLevels.SelectMany(level => level.OwnMembers)
-            .Where(member => member is FieldInfo or PropertyInfo { CanRead: true } && LooksStored(member) && !member.IsTransient);
-        var members = stored.Union(expected).ToList();
-        if (members.Exists(member => member.HasSetterWithCode && (member.Has<IdAttribute>() || (stored.Contains(member) && !member.IsTransient))))
-            return null;
+        bool IsRead(MemberInfo member) => (model as ClassModel)?.IsIncomplete == true
+            || Array.Exists(all, one => one.IsRead && MemberNames.AreSame(one.Declared!.Name, member.Name));
 
-        var decided = from member in written
-                      where member.IsConditional || member.Conversion == Conversion.Custom || member.InnerConversion == Conversion.Custom
-                      select member.Declared!;
-        return [.. members.Where(member => !member.IsTransient).Except(decided).Except(LeftOutOf(model.Type))];
+        static bool IsFieldOf(MemberInfo member, FieldInfo field) =>
+            member == field || (member is PropertyInfo && MemberNames.AreSame(field.Name, member.Name));
     }
 }

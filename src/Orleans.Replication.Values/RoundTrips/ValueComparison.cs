@@ -9,33 +9,46 @@ namespace Orleans.Replication.Serialization.RoundTrips;
 /// <param name="Member">Null if the value is in no class of the application.</param>
 internal sealed record ValueDifference(MemberInfo? Member, string Problem)
 {
-    public override string ToString() => $"{(Member is null ? "It" : $"The member {Member.DeclaringType}.{Member.Name}")} {Problem}";
+    public override string ToString() => $"{(Member is null ? "It" : $"The member {MemberNames.InSource(Member)}")} {Problem}".TrimEnd();
 }
 
-/// <summary>Limits one comparison. At the limit, it opens no more objects, and only compares those that it has found.</summary>
-/// <param name="MaxParts">The members and items that it reads in all.</param>
-/// <param name="MaxItems">The items that it reads of one collection.</param>
-internal sealed record WorkLimit(long MaxParts, int MaxItems);
-
-/// <summary>Compares one value with its decoded copy. It does not recurse. Not thread-safe.</summary>
-/// <param name="limit">Null to compare the whole value.</param>
-internal sealed class ValueComparison(ComparisonRules rules, WorkLimit? limit = null)
+/// <summary>
+/// Finds out whether the application could tell a value from its decoded copy (docs/reference/values.md). It descends through all
+/// objects, and does not recurse for stored members. One object serves one comparison.
+/// </summary>
+internal sealed partial class ValueComparison
 {
     private const string HalfCharacter = "has half of a character, such as a cut emoji, which cannot be stored. Cut text with StringInfo.";
-    private const string ReservedKey = "has a key that JSON uses itself, such as $id or $type. Put a prefix before keys from users.";
-    private const string OtherValue = "would be read with another value.";
-    private const string OtherType = "would be read as another type. Declare its exact type, and give it no initial value of another one.";
+    private const string OtherValue = "would be read with another value";
 
+    private readonly ComparisonRules _rules;
+
+    /// <summary>The comparison that has asked this one about a part. Null for the outermost one.</summary>
+    private readonly ValueComparison? _outer;
+
+    private readonly WorkLimit? _limit;
     private readonly Stack<Pair> _waiting = [];
     private readonly HashSet<Pair> _seen = [];
 
-    /// <summary>Null if the first difference ends the comparison. Otherwise only omitted members count, and these have differed.</summary>
-    private HashSet<MemberInfo>? _lost;
+    /// <summary>True if the limit also holds for the members of this value, because the record does not bound its size.</summary>
+    private readonly bool _isLimited;
 
-    private bool _opensSameObjects;
-    private long _parts;
+    /// <summary>Null unless a value is searched. Returns a text for the type that ends the search.</summary>
+    private Func<Type, string?>? _search;
 
-    private int MaxItems => limit?.MaxItems ?? int.MaxValue;
+    /// <param name="limit">Bounds the work on what is not stored. Null for no bound.</param>
+    public ValueComparison(ComparisonRules rules, WorkLimit? limit = null)
+    {
+        _rules = rules;
+        _limit = limit;
+    }
+
+    private ValueComparison(ComparisonRules rules, ValueComparison outer, bool isLimited)
+        : this(rules, outer._limit)
+    {
+        _outer = outer;
+        _isLimited = isLimited;
+    }
 
     /// <summary>Returns the first difference; null if there is none.</summary>
     public ValueDifference? Find(object? value, object? copy)
@@ -43,31 +56,14 @@ internal sealed class ValueComparison(ComparisonRules rules, WorkLimit? limit = 
         var difference = Compare(value, copy, place: default);
         while (difference is null && _waiting.TryPop(out var pair))
             difference = Open(pair);
-        return difference;
+        return difference ?? FindHidden();
     }
 
-    /// <summary>Returns each omitted member that has another value in the copy.</summary>
-    public HashSet<MemberInfo> FindLost(object value, object copy)
+    /// <summary>Returns the first member with a value whose declared or actual type gets a text; null if there is none.</summary>
+    public ValueDifference? Search(object? value, Func<Type, string?> describe)
     {
-        _lost = [];
-        Find(value, copy);
-        return _lost;
-    }
-
-    /// <summary>True if a value has an object of a wanted type, among those that may hold an omitted member.</summary>
-    public bool Contains(object value, Func<Type, bool> isWanted)
-    {
-        _lost = [];
-        _opensSameObjects = true;
-        Compare(value, value, place: default);
-        while (_waiting.TryPop(out var pair))
-        {
-            if (isWanted(pair.Type.Type))
-                return true;
-            Open(pair);
-        }
-
-        return false;
+        _search = describe;
+        return Find(value, value);
     }
 
     /// <summary>A getter that throws has no value to lose.</summary>
@@ -85,140 +81,113 @@ internal sealed class ValueComparison(ComparisonRules rules, WorkLimit? limit = 
         }
     }
 
-    private static string? ProblemOf(object value, object copy)
-    {
-        if (value is string text ? !Scalars.IsKept(text) : value is char character && !Scalars.IsKept(character))
-            return HalfCharacter;
-        return value.GetType() == copy.GetType() ? null : OtherType;
-    }
-
-    /// <summary>Returns the items of a collection. An item of a set is its own key.</summary>
-    private List<(object? Key, object? Value)> EntriesOf(object collection)
-    {
-        List<(object? Key, object? Value)> entries = [];
-        if (collection is IDictionary dictionary)
-        {
-            for (var entry = dictionary.GetEnumerator(); entries.Count < MaxItems && entry.MoveNext();)
-                entries.Add((entry.Key, entry.Value));
-        }
-        else
-        {
-            entries.AddRange(((IEnumerable)collection).Cast<object?>().Take(MaxItems).Select(item => (item, (object?)null)));
-        }
-
-        _parts += entries.Count;
-        return entries;
-    }
+    private bool HasSeen(Pair pair) => _seen.Contains(pair) || _outer?.HasSeen(pair) == true;
 
     /// <summary>Compares scalars at once, and lets other objects wait.</summary>
     private ValueDifference? Compare(object? value, object? copy, Place place)
     {
-        if (ReferenceEquals(value, copy) && (value is null || !_opensSameObjects))
+        if (ReferenceEquals(value, copy) && (value is null || _search is null))
             return null;
-        var type = rules.Of((value ?? copy)!.GetType());
-        if (type.Mode == ComparisonMode.Converted || (_lost is not null && !place.IsOmitted && !type.MayHoldOmitted))
+        var type = _rules.Of((value ?? copy)!.GetType());
+        if (type.Mode == ComparisonMode.Converted || (_rules.SeeksUnstoredFields && !type.MayHoldUnstored))
             return null;
+        if (_search is not null && (_search(type.Type) ?? (place.Member is { } member ? _search(member.ValueType) : null)) is { } found)
+            return new(place.Member, found);
         if (value is null || copy is null)
-            return Report(place);
-        if (type.Mode == ComparisonMode.Opaque)
+            return ReportValue(value, copy, place);
+        if (type.Mode == ComparisonMode.Opaque || (_search is not null && type.Mode != ComparisonMode.Parts))
             return null;
         if (type.Mode == ComparisonMode.Scalar)
-            return Scalars.AreEqual(value, copy) ? null : Report(place, ProblemOf(value, copy));
+            return CompareScalars(value, copy, place);
 
         // A member such as IReadOnlyList<T> may get its items in another collection.
-        if (value.GetType() != copy.GetType() && !(type is { HasItems: true, Members: [] } && rules.Of(copy.GetType()).HasItems))
-            return Report(place, OtherType);
+        if (value.GetType() != copy.GetType() && !(type is { HasItems: true, Members: [] } && _rules.Of(copy.GetType()).HasItems))
+            return ReportType(value, copy, place);
         var pair = new Pair(value, copy, type, place);
-        if (value is ValueType || _seen.Add(pair))
+        if (value is ValueType || (_outer?.HasSeen(pair) != true && _seen.Add(pair)))
             _waiting.Push(pair);
         return null;
     }
 
-    private ValueDifference? Open(Pair pair)
+    private ValueDifference? CompareScalars(object value, object copy, Place place)
     {
-        if (_parts >= limit?.MaxParts)
-            return pair.HasOtherCount ? Report(pair.Place) : null;
-        return CompareMembers(pair) ?? (pair.Type.HasItems ? CompareItems(pair) : null);
+        // In a union, the type of a number selects the case.
+        var hasOtherType = value.GetType() != copy.GetType();
+        if (Scalars.AreEqual(value, copy) && !(hasOtherType && place.Union is not null && Scalars.IsNumber(value)))
+            return null;
+        if (value is string text ? !Scalars.IsKept(text) : value is char character && !Scalars.IsKept(character))
+            return Report(place, HalfCharacter);
+        if (Scalars.DifferOnlyInKind(value, copy) && (!_rules.KeepsKinds || place.Member?.DeclaringType!.IsOfApplication == false))
+            return null;
+        return hasOtherType ? ReportType(value, copy, place) : ReportValue(value, copy, place);
     }
 
-    private ValueDifference? CompareMembers(Pair pair)
+    private ValueDifference? Open(Pair pair)
     {
-        _parts += pair.Type.Members.Length;
+        if (_isLimited && _limit?.TrySpend(pair.Type.Members.Length + 1) == false)
+            return pair.HasOtherCount ? ReportValue(pair.Value, pair.Copy, pair.Place) : null;
+        if (_search is null && (pair.Type.Unstored.Length > 0 || pair.Type.Mode == ComparisonMode.Library))
+            (_hiding ??= []).Add(pair);
+        var inner = pair.Place with { MayBeChanged = pair.Place.MayBeChanged || (pair.Type.HasCode && _outer is null) };
+        return CompareMembers(pair, inner) ?? (pair.Type.HasItems ? CompareItems(pair, inner) : null);
+    }
+
+    private ValueDifference? CompareMembers(Pair pair, Place inner)
+    {
         foreach (var member in pair.Type.Members)
         {
             // The fields of a tuple mean nothing to the application, so its own member is named.
-            var place = pair.Type.IsHolder || pair.Place.IsOmitted ? pair.Place : new(member, pair.Type.Omitted.Contains(member));
-            if (TryGet(member, pair.Value, out var value)
-                && (TryGet(member, pair.Copy, out var copy) ? Compare(value, copy, place) : Report(place)) is { } difference)
+            var place = pair.Type.IsHolder
+                ? inner with { Union = pair.Type.IsUnion ? pair.Type.Type : null }
+                : new(member, pair.Type, pair.Copy, inner.MayBeChanged && !pair.Type.Unsettable.Contains(member), Union: null, inner.Item);
+            if (!TryGet(member, pair.Value, out var value))
+                continue;
+            if ((TryGet(member, pair.Copy, out var copy) ? Compare(value, copy, place) : ReportValue(value, null, place)) is { } difference)
                 return difference;
         }
 
         return null;
     }
 
-    private ValueDifference? CompareItems(Pair pair)
+    private ValueDifference? ReportValue(object? value, object? copy, Place place)
     {
-        var entries = EntriesOf(pair.Value);
-        var copies = EntriesOf(pair.Copy);
-        var hasOtherCount = entries.Count != copies.Count || pair.HasOtherCount;
-        if (((hasOtherCount ? Report(pair.Place) : null) ?? CompareEntries(pair, entries, copies)) is not { } difference)
+        var obstacle = value is null ? null : _rules.FindObstacle(value.GetType());
+        if (obstacle is not null)
+            return Report(place, obstacle);
+        if (place.MayBeChanged && !IsReset(value, copy, place))
             return null;
-        if (entries.Exists(entry => entry.Key is string text && !Scalars.IsKept(text)))
-            return Report(pair.Place, HalfCharacter);
-        var isReserved = rules.ReservesKeys && pair.Value is IDictionary && entries.Exists(entry => Scalars.IsReservedKey(entry.Key as string));
-        return isReserved ? Report(pair.Place, ReservedKey) : difference;
+        if (place.Union is { } union)
+            return Report(place, $"{OtherValue}. {_rules.RemedyForUnion(union)}");
+        var problem = value is null ? "is null, and would be read with a value" : OtherValue;
+        return Report(place, $"{problem}. {(place.Member is null ? "" : _rules.RemedyFor(place.Member, value))}");
     }
 
-    private ValueDifference? CompareEntries(Pair pair, List<(object? Key, object? Value)> entries, List<(object? Key, object? Value)> copies)
+    private ValueDifference? ReportType(object value, object copy, Place place)
     {
-        ILookup<object?, (object? Key, object? Value)>? byKey = null;
-        foreach (var (entry, atSamePlace) in entries.Zip(copies))
-        {
-            var partner = atSamePlace;
-            if (pair.Type.IsUnordered && !Equals(entry.Key, partner.Key))
-            {
-                byKey ??= copies.ToLookup(copy => copy.Key);
-                if (byKey.Contains(entry.Key))
-                    partner = byKey[entry.Key].First();
-                else if (copies.Count == MaxItems || !MayPairByPlace(entry.Key, pair.Copy))
-                    continue;
-            }
-
-            if ((Compare(entry.Key, partner.Key, pair.Place) ?? Compare(entry.Value, partner.Value, pair.Place)) is { } difference)
-                return difference;
-        }
-
-        return null;
+        if (place.MayBeChanged && IsReplacement(value.GetType(), copy.GetType()))
+            return null;
+        var remedy = place.Union is { } union ? _rules.RemedyForUnion(union) : _rules.RemedyForType(value.GetType(), copy.GetType());
+        return Report(place, _rules.FindObstacle(value.GetType()) ?? $"would be read as another type. {remedy}");
     }
 
-    /// <summary>
-    /// A key without an equality of its own is found only by its place, and that is certain only if the reader has kept the order.
-    /// A refusal must be certain. A search for omitted members must miss none.
-    /// </summary>
-    private bool MayPairByPlace(object? key, object copy) =>
-        _lost is not null || copy.GetType().Is(TypeTraits.KeepsOrder) || (key is not null && rules.Of(key.GetType()).Mode == ComparisonMode.Scalar);
-
-    /// <param name="problem">Null if the value is only another one.</param>
     /// <returns>Null if the comparison goes on.</returns>
-    private ValueDifference? Report(Place place, string? problem = null)
-    {
-        if (_lost is null)
-            return new(place.Member, problem ?? $"{OtherValue} {(place.Member is null ? "" : rules.RemedyFor(place.Member))}".TrimEnd());
-        if (place.IsOmitted)
-            _lost.Add(place.Member!);
-        return null;
-    }
+    private ValueDifference? Report(Place place, string problem) =>
+        _rules.SeeksUnstoredFields || HasMoved(place.Item) ? null : new(place.Member, problem);
 
-    /// <param name="Member">The omitted member that leads to a value. Without one, the innermost member of the application.</param>
-    private readonly record struct Place(MemberInfo? Member, bool IsOmitted);
+    /// <summary>Where a value is.</summary>
+    /// <param name="Member">The innermost member of a class; null for the root.</param>
+    /// <param name="Owner">The object in the copy that has this member.</param>
+    /// <param name="MayBeChanged">True if a setter or a callback around the value may change it on purpose.</param>
+    /// <param name="Union">The union whose case the value is.</param>
+    /// <param name="Item">The innermost item around the value whose partner in the copy is only a guess.</param>
+    private readonly record struct Place(MemberInfo? Member, ComparedType? OwnerType, object? Owner, bool MayBeChanged, Type? Union, Guess? Item);
 
     /// <summary>The objects at the same place in a value and in its copy. Pairs are compared by reference.</summary>
     private readonly record struct Pair(object Value, object Copy, ComparedType Type, Place Place)
     {
         public bool HasOtherCount => Type.HasItems && Value is ICollection items && Copy is ICollection copies && items.Count != copies.Count;
 
-        public bool Equals(Pair other) =>
-            Value == other.Value && Copy == other.Copy && (Place == other.Place || !(Place.IsOmitted || other.Place.IsOmitted));
+        public bool Equals(Pair other) => Value == other.Value && Copy == other.Copy;
 
         public override int GetHashCode() => HashCode.Combine(RuntimeHelpers.GetHashCode(Value), RuntimeHelpers.GetHashCode(Copy));
     }

@@ -5,13 +5,13 @@ namespace Orleans.Replication.Serialization.RoundTrips;
 
 /// <summary>What all kinds of data in a process share to check their writes. Thread-safe.</summary>
 /// <param name="isOn">See the option <c>DecodeEveryWrite</c>.</param>
-internal sealed class WriteChecks(bool isOn, ICodecProvider codecs, TimeProvider time, ILogger logger)
+internal sealed class WriteChecks(bool isOn, ICodecProvider codecs, ILogger logger)
 {
     public bool IsOn => isOn;
 
-    public RoundTripCheck Binary { get; } = new(new BinaryFormat(codecs));
+    public LostMembers Warnings { get; } = new(logger);
 
-    public LostMembers Lost { get; } = new(time, logger);
+    public RoundTripCheck Binary => field ??= new(new BinaryFormat(codecs), Warnings);
 
     public static Type ClassOf<T>(T value) => value?.GetType() ?? typeof(T);
 
@@ -22,15 +22,13 @@ internal sealed class WriteChecks(bool isOn, ICodecProvider codecs, TimeProvider
 /// <summary>The refusals of a value that its serializer writes, but does not give back.</summary>
 internal static class RefusedWrite
 {
-    /// <summary>The error of a serializer must not show values, so it rarely shows its cause.</summary>
-    public const string JsonCauses = "JSON cannot read a dictionary whose keys are objects or tuples, an ImmutableDictionary, a collection "
-        + "expression in a member or getter of an interface type, or the keys $type and $ref. Store a List, or a Dictionary with texts or "
-        + "numbers as keys, and mark a computed getter [JsonIgnore]. A constructor needs parameters with the names of its members.";
-
     /// <remarks>It has no inner exception, because Orleans cannot send those of all serializers to a caller.</remarks>
     public static ArgumentException Unreadable(string subject, Exception error, string causes = "") => new(
         $"{subject} could not be read again, so nothing was written. The serializer reports: "
         + $"{string.Join(' ', MessagesOf(error).Distinct())} {causes}".TrimEnd());
+
+    public static ArgumentException Unreadable(string subject, ValueDifference obstacle) =>
+        new($"{subject} could not be read again, so nothing was written. {obstacle}");
 
     public static ArgumentException Changed(string subject, ValueDifference difference) =>
         new($"{subject} would not come back as it is, so nothing was written. {difference}");

@@ -27,12 +27,6 @@ internal sealed class WireShape(WireKind kind)
 
     private const int MaxObjects = 1024;
 
-    private static readonly Type[] SurrogateCodecs =
-    [
-        typeof(SurrogateCodec<,,>), typeof(ValueTypeSurrogateCodec<,,>), typeof(ReferenceTypeSurrogateCodec<,>),
-        typeof(GeneralizedReferenceTypeSurrogateCodec<,>), typeof(GeneralizedValueTypeSurrogateCodec<,>),
-    ];
-
     private ConcurrentDictionary<WireShape, Misreading?>? _moves;
 
     public WireKind Kind => kind;
@@ -116,7 +110,8 @@ internal sealed class WireShape(WireKind kind)
             ScalarModel scalar => new(scalar.Scalar.Wire),
             ClassModel members => WithMembers(members),
             CollectionModel items => WithItems(items),
-            OpaqueModel or AbstractModel => SurrogateOf(type, codecs) is { } other ? Inner(other) : new(WireKind.Unknown) { Type = type },
+            OpaqueModel or AbstractModel or InlineUnionModel =>
+                BinaryModels.SurrogateOf(type, codecs) is { } other ? Inner(other) : new(WireKind.Unknown) { Type = type },
         };
 
         WireShape Inner(Type inner) => Create(inner, codecs, known, depth + 1);
@@ -139,19 +134,6 @@ internal sealed class WireShape(WireKind kind)
                 result.Members[(0, id++)] = new(Inner(part));
             return result;
         }
-    }
-
-    /// <summary>Orleans writes its other collections, and types with a converter, as a struct with ids.</summary>
-    private static Type? SurrogateOf(Type type, IFieldCodecProvider codecs)
-    {
-        for (var codec = codecs.TryGetCodec(type)?.GetType(); codec is not null; codec = codec.BaseType)
-        {
-            if (codec.GenericTypeArguments is [_, var surrogate, ..]
-                && SurrogateCodecs.Contains(codec.GetGenericTypeDefinition()))
-                return surrogate;
-        }
-
-        return null;
     }
 
     private static WireShape Parse(ref ReadOnlySpan<byte> text, List<WireShape> objects, int depth)

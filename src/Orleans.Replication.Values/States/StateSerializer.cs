@@ -58,8 +58,6 @@ internal sealed class StateSerializer<TState>(
             if (checks?.CompareBinary(state, copy) is { } difference)
                 throw RefusedWrite.Changed(SubjectOf(key), difference);
         }
-
-        checks?.Lost.Watch(typeof(TState), state, body, sessions);
     }
 
     /// <summary>Like <see cref="Serialize"/>, for a record that may not be stored. If it is, call <see cref="RequireRoundTrip"/>.</summary>

@@ -7,6 +7,7 @@ using Orleans.Replication.Serialization.Binary;
 using Orleans.Replication.Serialization.Json;
 using Orleans.Replication.Serialization.RoundTrips;
 using Orleans.Replication.Serialization.Shapes;
+using Orleans.Replication.Serialization.TextJson;
 using Orleans.Replication.Serialization.TypeNames;
 using Orleans.Runtime;
 using Orleans.Serialization;
@@ -51,7 +52,10 @@ internal sealed class ProviderValues(
     /// <summary>The settings of Orleans' JSON serializer; null for another serializer.</summary>
     public JsonSerializerSettings? JsonSettings => json;
 
-    private ReadBack ReadBack => field ??= new(_codec, binary, json, checks, renamed);
+    /// <summary>The options of Orleans' serializer for System.Text.Json; null for another serializer.</summary>
+    public System.Text.Json.JsonSerializerOptions? TextJsonOptions { get; init; }
+
+    private ReadBack ReadBack => field ??= new(_codec, CreateCheck, checks, renamed);
 
     /// <summary>Returns the object of a provider that this silo has.</summary>
     /// <param name="kind">The kind of provider (<see cref="DataNames"/>).</param>
@@ -59,7 +63,8 @@ internal sealed class ProviderValues(
         services.GetRequiredKeyedService<ProviderValues>(DataNames.Of(kind, name));
 
     /// <summary>Returns a copy that finds former names elsewhere. A rehearsal needs it, because it has no cluster.</summary>
-    public ProviderValues With(RenamedTypes other) => new(serializer, binary, checks, other, usesStreams, json);
+    public ProviderValues With(RenamedTypes other) =>
+        new(serializer, binary, checks, other, usesStreams, json) { TextJsonOptions = TextJsonOptions };
 
     /// <summary>Returns the bytes to store. Decodes them first, unless the value is proven to come back.</summary>
     public ReadOnlyMemory<byte> Write<T>(T value, string kind, (GrainId Grain, string Name) state = default)
@@ -91,6 +96,9 @@ internal sealed class ProviderValues(
         await ReadBack.CheckAsync(value, written, kind, cancellationToken).ConfigureAwait(false);
         return AddTypes<T>(record.Bytes, header.Length, state);
     }
+
+    /// <summary>Returns the first member by which the application could tell a copy from its value; null if there is none.</summary>
+    public ValueDifference? Compare(object? value, object? copy) => ReadBack.RoundTrips?.Compare(value, copy);
 
     /// <summary>Only serializes a value, to measure or compare it. The bytes are not checked, so do not store them.</summary>
     public ReadOnlyMemory<byte> BytesOf<T>(T value) => _codec.Serialize(value);
@@ -165,6 +173,12 @@ internal sealed class ProviderValues(
             return false;
         }
     }
+
+    private RoundTripCheck CreateCheck(WriteChecks shared) =>
+        IsOrleansBinary ? shared.Binary
+        : json is not null ? new(new JsonFormat(json), shared.Warnings)
+        : TextJsonOptions is { } options ? new(new TextJsonFormat(new(options)), shared.Warnings)
+        : new(new UnknownFormat(), shared.Warnings);
 
     private ValueTask<T?> ReadWithoutStreamAsync<T>(
         ReadOnlyMemory<byte> bytes, (GrainId Grain, string Name) state, CancellationToken cancellationToken) =>

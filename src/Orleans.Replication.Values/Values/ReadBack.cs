@@ -2,7 +2,6 @@ using Newtonsoft.Json;
 using Orleans.Replication.Serialization.Json;
 using Orleans.Replication.Serialization.RoundTrips;
 using Orleans.Replication.Serialization.TypeNames;
-using Orleans.Serialization;
 
 namespace Orleans.Replication.Serialization.Values;
 
@@ -10,30 +9,17 @@ namespace Orleans.Replication.Serialization.Values;
 /// Refuses each write of one provider that would not come back as it is, for <see cref="ProviderValues"/>. Each method throws an
 /// <see cref="ArgumentException"/> for such a value. Thread-safe.
 /// </summary>
+/// <param name="createCheck">Returns the check for the serializer's settings as they are now.</param>
 /// <param name="checks">Null to decode only what is probably unreadable.</param>
-internal sealed class ReadBack(
-    ValueCodec codec, Serializer? binary, JsonSerializerSettings? json, WriteChecks? checks, RenamedTypes? renamed)
+internal sealed class ReadBack(ValueCodec codec, Func<WriteChecks, RoundTripCheck> createCheck, WriteChecks? checks, RenamedTypes? renamed)
 {
-    private RoundTripCheck? _jsonCheck;
-
-    /// <summary>Null for a serializer whose rules are unknown. Its values are only decoded.</summary>
-    private RoundTripCheck? RoundTrips
-    {
-        get
-        {
-            if (json is null)
-                return binary is null ? null : checks?.Binary;
-            return _jsonCheck is { Format: JsonFormat { IsCurrent: true } } known ? known : _jsonCheck = new(new JsonFormat(json));
-        }
-    }
+    public RoundTripCheck? RoundTrips => checks is null || field is { Format.IsCurrent: true } ? field : field = createCheck(checks);
 
     /// <summary>Decodes and compares a value, unless it is proven to come back.</summary>
     public void Check<T>(T value, WrittenValue written, string kind)
     {
         if (IsDoubtful(value, written))
             Read(value, written, kind);
-        else
-            WatchFields(value, written);
     }
 
     /// <summary>Like <see cref="Check"/>, for a provider that reads with streams.</summary>
@@ -71,7 +57,6 @@ internal sealed class ReadBack(
 
         if (IsDoubtful(value, written))
             RequireSame(value, copy, kind);
-        WatchFields(value, written);
         return copy;
     }
 
@@ -79,12 +64,6 @@ internal sealed class ReadBack(
 
     private bool IsDoubtful<T>(T value, WrittenValue written) =>
         written.IsSuspect || (checks is { IsOn: true } && RoundTrips?.IsProven(value, written.Bytes.Length) != true);
-
-    private void WatchFields<T>(T value, WrittenValue written)
-    {
-        if (binary is not null)
-            checks?.Lost.Watch(WriteChecks.ClassOf(value), value, written.Bytes, binary.SessionPool);
-    }
 
     private void RequireSame<T>(T value, T? copy, string kind)
     {
@@ -98,7 +77,12 @@ internal sealed class ReadBack(
     /// </summary>
     private void RefuseUnreadable<T>(T value, WrittenValue written, string kind, Exception error)
     {
-        if (error is not JsonSerializationException || written.IsSuspect || renamed?.HasFormerName(written.Bytes.Span) != true)
-            throw RefusedWrite.Unreadable(SubjectOf(value, kind), error, json is null ? "" : RefusedWrite.JsonCauses);
+        if (error is JsonSerializationException && !written.IsSuspect && renamed?.HasFormerName(written.Bytes.Span) == true)
+            return;
+
+        // The serializer's own advice can lead to a loss. For a JsonElement, it is to allow a type that then comes back empty.
+        throw RoundTrips?.FindObstacle(value) is { } obstacle
+            ? RefusedWrite.Unreadable(SubjectOf(value, kind), obstacle)
+            : RefusedWrite.Unreadable(SubjectOf(value, kind), error, RoundTrips?.Format.UsualCauses ?? "");
     }
 }

@@ -1,5 +1,7 @@
 using Microsoft.Extensions.DependencyInjection;
+using Orleans.Replication.Serialization.Json;
 using Orleans.Replication.Serialization.Kept;
+using Orleans.Replication.Serialization.TextJson;
 using Orleans.Replication.Serialization.TypeNames;
 using Orleans.Runtime;
 using Orleans.Serialization.Session;
@@ -18,7 +20,8 @@ internal sealed class ValueKeeper(ProviderValues values, RecordFormat format, IK
     {
         RecordFormat? format = values switch
         {
-            { JsonSettings: { } settings } => new JsonRecords(settings),
+            { JsonSettings: { } settings } => new JsonRecords(() => new JsonModels(settings, JsonContracts.FindOwn(settings))),
+            { TextJsonOptions: { } options } => new JsonRecords(() => new TextJsonModels(options)),
             { IsOrleansBinary: true } => new BinaryRecords(
                 services.GetRequiredService<RenamedTypes>().Members, services.GetRequiredService<SerializerSessionPool>()),
             _ => null,

@@ -149,8 +149,8 @@ internal sealed partial class DeclaredContracts(IServiceProvider services, ILogg
     {
         try
         {
-            return state.IsDeferred ??= ValuesOf(state)?.JsonSettings is { } settings
-                && (JsonExtensions.AreIn(settings) || Extensions.AreNamedBy([state.Stored, .. EventsOf(state)]));
+            return state.IsDeferred ??= ValuesOf(state) is { } values && (values.TextJsonOptions is not null || (values.JsonSettings is { } settings
+                && (JsonExtensions.AreIn(settings) || Extensions.AreNamedBy([state.Stored, .. EventsOf(state)]))));
         }
         catch (Exception error) when (error is not OutOfMemoryException)
         {
@@ -199,10 +199,17 @@ internal sealed partial class DeclaredContracts(IServiceProvider services, ILogg
     /// <returns>Null for a serializer of the application, also for a subclass of one of Orleans.</returns>
     private ContractReader? ReaderOf(ProviderValues values, string place)
     {
+        var (kind, name) = DataNames.Split(place);
+        var suffix = $":{kind}/{StoredType.Escape(name)}";
+        if (values.TextJsonOptions is { } options)
+        {
+            var own = (options.PropertyNameCaseInsensitive ? StateContract.TextJsonInAnyCase : StateContract.TextJson) + suffix;
+            return Reader(own, () => ContractReader.ForTextJson(own, options, _build, Classes));
+        }
+
         if (values.JsonSettings is not { } settings)
             return values.SerializerType == typeof(Storage.OrleansGrainStorageSerializer) ? Binary() : null;
-        var (kind, name) = DataNames.Split(place);
-        var format = StateContract.Json + (ContractReader.IsUsual(settings) ? "" : $":{kind}/{StoredType.Escape(name)}");
+        var format = StateContract.Json + (ContractReader.IsUsual(settings) ? "" : suffix);
         return Reader(format, () => ContractReader.ForJson(format, settings, _build, Classes));
     }
 

@@ -1,5 +1,7 @@
+using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Groups.Access;
+using Orleans.Replication.Serialization.Json;
 
 namespace Orleans.Replication.ProviderSupport;
 
@@ -9,6 +11,16 @@ namespace Orleans.Replication.ProviderSupport;
 internal sealed class KnownVersion(ILocalReplicas? replicas = null, AccessClient? access = null)
 {
     private volatile int _seen;
+
+    /// <summary>A new cluster does not wait for its upgrade, because it has no release to go back to. This ends with that upgrade.</summary>
+    private bool IsNewCluster => replicas?.Find(ReplicationGroups.Default)?.Started?.Versions is { UpgradesAtOnce: true };
+
+    /// <summary>Returns whether JSON may have its newest form. The options of providers need that before the groups exist.</summary>
+    public static Func<bool> ForJson(IServiceProvider services)
+    {
+        var known = new Lazy<KnownVersion>(() => new(services.GetService<ILocalReplicas>(), services.GetService<AccessClient>()));
+        return () => known.Value.HasReached(ExactMark.Newest) || known.Value.IsNewCluster || known.Value.HasReached(ExactMark.Newest);
+    }
 
     /// <summary>True if all silos speak this version. It stays true while the replica is out of service.</summary>
     public bool HasReached(int version)

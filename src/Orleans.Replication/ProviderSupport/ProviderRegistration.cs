@@ -91,8 +91,8 @@ internal static class ProviderRegistration
         services.AddTransient<IPostConfigureOptions<TOptions>, DefaultStorageProviderSerializerOptionsConfigurator<TOptions>>();
         InternalParts.AddTo(services);
         services.TryAddSingleton<JsonAdvice>();
-        services.AddOptions<TOptions>(name).PostConfigure<InternalParts, JsonAdvice>((options, parts, advice) =>
-            options.GrainStorageSerializer = JsonContracts.AddTo(options.GrainStorageSerializer, parts, advice));
+        services.AddOptions<TOptions>(name).PostConfigure<InternalParts, JsonAdvice, IServiceProvider>((options, parts, advice, all) =>
+            options.GrainStorageSerializer = JsonContracts.AddTo(options.GrainStorageSerializer, parts, advice, KnownVersion.ForJson(all)));
         services.TryAddKeyedSingleton(DataNames.Of(dataKind, name), (provider, _) =>
         {
             var serializer = provider.GetRequiredService<IOptionsMonitor<TOptions>>().Get(name).GrainStorageSerializer;
@@ -102,7 +102,10 @@ internal static class ProviderRegistration
                 provider.GetRequiredService<WriteChecks>(),
                 provider.GetRequiredService<RenamedTypes>(),
                 usesStreams: dataKind == DataNames.Storage,
-                StorageSerializers.FindJson(provider.GetRequiredService<InternalParts>(), serializer));
+                StorageSerializers.FindJson(provider.GetRequiredService<InternalParts>(), serializer))
+            {
+                TextJsonOptions = StorageSerializers.FindTextJson(provider.GetRequiredService<InternalParts>(), serializer),
+            };
         });
         ProviderClaim.Add(services, dataKind, name, group);
     }

@@ -16,7 +16,6 @@ internal static class ValueServices
     public static void AddWriteChecks(this IServiceCollection services) => services.TryAddSingleton(provider => new WriteChecks(
         provider.GetRequiredService<IOptions<RaftReplicationOptions>>().Value.DecodeEveryWrite,
         provider.GetRequiredService<CodecProvider>(),
-        SiloTime.Of(provider),
         provider.GetRequiredService<ILoggerFactory>().CreateLogger(LogCategories.Grains)));
 
     public static void AddRenamedTypes(this IServiceCollection services)

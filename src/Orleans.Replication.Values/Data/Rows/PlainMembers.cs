@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Globalization;
 using System.Reflection;
 using Newtonsoft.Json;
@@ -7,6 +8,8 @@ using Orleans.Replication.Serialization.Binary;
 using Orleans.Replication.Serialization.Classes;
 using Orleans.Replication.Serialization.Contracts;
 using Orleans.Replication.Serialization.Json;
+using Orleans.Replication.Serialization.TextJson;
+using JsonSerializerOptions = System.Text.Json.JsonSerializerOptions;
 
 namespace Orleans.Replication.Data;
 
@@ -18,35 +21,54 @@ internal sealed class PlainMembers
 {
     private readonly bool _isBinary;
     private readonly KnownClasses _classes;
-    private readonly JsonModels _json;
+
+    /// <summary>The models of System.Text.Json if the provider has it, and otherwise those of Newtonsoft.Json.</summary>
+    private readonly TypeModels _json;
 
     /// <summary>Runs the application's converters; null unless the provider has Orleans' JSON serializer.</summary>
     private readonly JsonSerializer? _converting;
 
     /// <param name="isBinary">True for Orleans' binary serializer.</param>
     /// <param name="json">The settings of Orleans' JSON serializer; null for any other one.</param>
-    public PlainMembers(bool isBinary, JsonSerializerSettings? json, KnownClasses classes)
+    /// <param name="textJson">The options of Orleans' serializer for System.Text.Json; null for any other one.</param>
+    public PlainMembers(bool isBinary, JsonSerializerSettings? json, KnownClasses classes, JsonSerializerOptions? textJson = null)
     {
         _isBinary = isBinary;
         _classes = classes;
-        _json = new(json ?? new(), json is null ? null : JsonContracts.FindOwn(json), plain: new());
-        _converting = json is null ? null : CreateSerializer(json, _json.WholeResolver);
+        _json = textJson is not null
+            ? new TextJsonModels(textJson)
+            : new JsonModels(json ?? new(), json is null ? null : JsonContracts.FindOwn(json), new MarkedContracts());
+        _converting = json is null ? null : CreateSerializer(json, ((JsonModels)_json).WholeResolver);
     }
 
     public static PlainMember[] OfTuple(Type type) => Name(
         type.GetMembers(BindingFlags.Instance | BindingFlags.Public).Where(member => member is FieldInfo or PropertyInfo), items: null);
 
-    public bool HasSubclasses(Type type) =>
-        !type.IsSealed && (_isBinary ? _classes.SubclassesOf(type) : _classes.JsonSubclassesOf(type)).Any();
+    public bool HasSubclasses(Type type) => !type.IsSealed && (_isBinary ? _classes.SubclassesOf(type).Any()
+        : _json.Of(type).Subclasses is { } declared ? declared.Length > 0
+        : _classes.JsonSubclassesOf(type).Any());
 
     public bool StoresMembersOfCollection(Type type) => _isBinary && BinaryModels.ClassOf(type) is { Members: [_, ..] };
 
-    /// <summary>Returns the function that writes a type as the application's converter does; null if it has none.</summary>
-    public Func<object, string>? FindConverter(Type type)
+    /// <summary>Returns the form in which a converter or the serializer stores a type in place of its members; null if there is none.</summary>
+    public PlainShape? FindOwnForm(Type type)
     {
-        if (_converting is null || type.IsAbstract || type == typeof(object))
+        if (type.IsAbstract || type == typeof(object) || (_isBinary && BinaryModels.ClassOf(type) is not null))
             return null;
-        return _json.ConverterOf(type) is { CanWrite: true } converter && converter.GetType().IsOfApplication ? Convert : null;
+        if (_json is TextJsonModels { Options: var options })
+        {
+            var isConverted = _json.ConversionOf(type) != Conversion.None || _json.Of(type) is OpaqueModel;
+            return isConverted ? new JsonShape(value => System.Text.Json.JsonSerializer.Serialize(value, type, options)) : null;
+        }
+
+        var models = (JsonModels)_json;
+        if (_converting is not null && models.ConverterOf(type) is { CanWrite: true } converter && converter.GetType().IsOfApplication)
+            return new JsonShape(Convert);
+        if (!models.HasOwnForm(type, out var isText) || type.IsAssignableTo(typeof(System.Collections.IEnumerable)))
+            return null;
+        return isText ? new WrapperShape(typeof(string), TypeDescriptor.GetConverter(type).ConvertToInvariantString)
+            : _converting is null ? null
+            : new JsonShape(Convert);
     }
 
     /// <param name="items">The items of a collection that also has members.</param>
@@ -62,7 +84,7 @@ internal sealed class PlainMembers
         if (_json.Of(type) is not ClassModel model)
             return new(Name(FieldsOf(type), items), IsOpaque: true);
         var visible = model.Members.Where(IsStored).Select(member => member.Declared!).Union(OthersIn(type)).ToList();
-        var isHidden = visible.Count == 0 && (!isKnown || (!_isBinary && _converting is null));
+        var isHidden = visible.Count == 0 && (!isKnown || (!_isBinary && _converting is null && _json is JsonModels));
         return new(Name(isHidden ? FieldsOf(type) : visible, items), IsOpaque: !isKnown || isHidden);
     }
 
@@ -90,7 +112,7 @@ internal sealed class PlainMembers
     private static bool IsStored(MemberModel member) =>
         member is { IsWritten: true, Declared: { } declared } && (member.HoldsValue || member.ShowsField) && !IsIgnored(declared);
 
-    /// <summary>The contracts know only the attributes of Newtonsoft.Json. A provider may use System.Text.Json instead.</summary>
+    /// <summary>A member that is hidden from the web is no column, although Newtonsoft.Json stores it.</summary>
     private static bool IsIgnored(MemberInfo member) =>
         member.GetCustomAttribute<System.Text.Json.Serialization.JsonIgnoreAttribute>()
             is { Condition: System.Text.Json.Serialization.JsonIgnoreCondition.Always }
@@ -104,6 +126,7 @@ internal sealed class PlainMembers
         from member in level.GetMembers(ReflectionExtensions.Own)
         where member is FieldInfo or PropertyInfo { CanRead: true }
         where member.IsDefined(typeof(JsonExtensionDataAttribute))
+            || member.IsDefined(typeof(System.Text.Json.Serialization.JsonExtensionDataAttribute))
             || member.IsDefined(typeof(System.Text.Json.Serialization.JsonIncludeAttribute))
         select member;
 

@@ -4,11 +4,10 @@ using System.Collections.Specialized;
 using System.Reflection;
 using System.Runtime.InteropServices;
 using System.Text.Json;
-using System.Text.Json.Nodes;
-using Newtonsoft.Json.Linq;
 using Orleans.Concurrency;
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Serialization.Classes;
+using Orleans.Replication.Serialization.RoundTrips;
 
 namespace Orleans.Replication.Data;
 
@@ -70,10 +69,10 @@ internal sealed class PlainShapes(PlainMembers members)
     {
         if (type.AsScalar?.Column is { } kind)
             return new ScalarShape(kind);
-        if (type.IsAssignableTo(typeof(JToken)))
-            return new JsonShape(value => ((JToken)value).ToString(Newtonsoft.Json.Formatting.None));
-        if (type == typeof(JsonElement) || type == typeof(JsonDocument) || type.IsAssignableTo(typeof(JsonNode)))
-            return new JsonShape(value => value is JsonElement { ValueKind: JsonValueKind.Undefined } ? "null" : JsonSerializer.Serialize(value));
+        if (Scalars.IsJsonTree(type))
+            return new JsonShape(value => Scalars.JsonOf(value) ?? "null");
+        if (type.UnionValue is { } @case)
+            return new WrapperShape(typeof(object), @case.GetValue);
         if (type.IsAssignableTo(typeof(NameValueCollection)))
             return new WrapperShape(typeof(Dictionary<string, string[]>), value => ToDictionary((NameValueCollection)value));
         if (type.IsArray && !type.IsSZArray)
@@ -81,6 +80,8 @@ internal sealed class PlainShapes(PlainMembers members)
         if (type.GenericTypeArguments is not [var item])
             return null;
         var open = type.GetGenericTypeDefinition();
+        if (open.FullName == "Microsoft.FSharp.Core.FSharpOption`1")
+            return new WrapperShape(item, Array.Find(type.GetProperties(), one => one.Name == "Value")!.GetValue);
         if (open == typeof(Immutable<>))
             return new WrapperShape(item, Bind<Func<object, object?>>(nameof(Generic<,>.FromImmutable), item, item));
         return Wrappers.TryGetValue(open, out var method)
@@ -124,8 +125,8 @@ internal sealed class PlainShapes(PlainMembers members)
             return builtIn;
         if (type.IsTuple || type == typeof(DictionaryEntry))
             return new ObjectShape(PlainMembers.OfTuple(type), IsOpaque: false);
-        if (!isState && members.FindConverter(type) is { } converter)
-            return new JsonShape(converter);
+        if (!isState && members.FindOwnForm(type) is { } own)
+            return own;
         if (!type.IsAssignableTo(typeof(IEnumerable)))
             return members.Describe(type);
 

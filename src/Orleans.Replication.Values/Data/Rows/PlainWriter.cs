@@ -20,7 +20,8 @@ internal sealed class PlainWriter(PlainShapes shapes)
     /// </summary>
     private static readonly long MaxRowBytes = Math.Min(256 << 20, GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 3);
 
-    private static readonly JsonDocumentOptions Deep = new() { MaxDepth = 1000 };
+    private static readonly JsonDocumentOptions Deep =
+        new() { MaxDepth = 1000, AllowTrailingCommas = true, CommentHandling = JsonCommentHandling.Skip };
 
     /// <summary>The objects that contain the current value.</summary>
     private readonly HashSet<object> _path = new(ReferenceEqualityComparer.Instance);

@@ -146,7 +146,7 @@ internal static partial class JsonComparison
         foreach (var member in given.EnumerateObject().SkipWhile(IsMetadata))
         {
             var name = member.Name;
-            if (name == ExactMark.Name && !exact.ContainsKey(name))
+            if (name == ExactMark.Name)
                 continue;
             var (keptName, other) = exact.TryGetValue(name, out var same) ? same : similar.GetValueOrDefault(name, (name, default));
 

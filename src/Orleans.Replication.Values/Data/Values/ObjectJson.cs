@@ -120,6 +120,12 @@ internal sealed class ObjectJson(JsonSerializerSettings orleans)
             var property = base.CreateProperty(member, memberSerialization);
             var stored = BinaryModels.ClassOf(member.DeclaringType!)?.Members.Select(one => one.Declared!)
                 .FirstOrDefault(member.HasSameMetadataDefinitionAs);
+            if (member.DeclaringType!.UnionValue is { OwnField: { } @case } value && value.Name == member.Name)
+            {
+                property.Writable = true;
+                property.ValueProvider = new UnionSetter(property.ValueProvider!, @case);
+            }
+
             var target = stored is PropertyInfo { SetMethod: null } ? stored.OwnField : stored;
             if (target is null)
                 return property;

@@ -114,7 +114,7 @@ internal sealed class ValueTree
             OrderedDictionary<string, RecordNode> members = [];
             foreach (var (key, node, _) in value.Fields.Skip(metadata.Count))
             {
-                if (key.Name != ExactMark.Name || node.Form != (byte)JsonTokenType.True)
+                if (key.Name != ExactMark.Name || (node.Form != (byte)JsonTokenType.True && !node.Bytes.Span.SequenceEqual("10"u8)))
                     members[Whole(key.Name)] = node;
             }
 

@@ -105,6 +105,8 @@ internal sealed partial class ContractCheck(
         _arePlainAdmitted = true;
         foreach (var problem in ContractRules.FindUnchecked(plain))
             LogUnchecked(Refuses ? LogLevel.Warning : LogLevel.Information, problem);
+        foreach (var problem in ContractRules.FindObstacles(plain))
+            LogUnchecked(LogLevel.Warning, problem);
     }
 
     public bool MayDecode(GrainType grainType) => AreAllAdmitted || !Refuses || MayDecode(StatesOf(grainType, CancellationToken.None));
@@ -142,6 +144,9 @@ internal sealed partial class ContractCheck(
         await RefuseAsync(states, waits: true, cancellationToken).ConfigureAwait(false);
         await AdmitAsync(states, cancellationToken).ConfigureAwait(false);
         _wholeBuild.TrySetResult();
+        var logged = ContractRules.FindObstacles(declared.Describe(DescribedStates.Plain, cancellationToken));
+        foreach (var problem in ContractRules.FindObstacles(states).Except(logged))
+            LogUnchecked(LogLevel.Warning, problem);
     }
 
     /// <summary>Admits states whose contracts have served. That needs no leader, so a restart and a rollback never wait.</summary>

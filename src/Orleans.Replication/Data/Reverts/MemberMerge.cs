@@ -65,7 +65,10 @@ internal sealed class MemberMerge(IReadOnlyList<MemberNames> paths, ValueFormat 
     private static StoredJson WithMark(StoredJson merged, MemberNames path, StoredJson good)
     {
         string[] mark = [.. path.Names.SkipLast(1), ExactMark.Name];
-        return good.TextOf(mark).IsEmpty || good.Tree.Find(mark) is not null ? merged : merged.With(mark, good);
+
+        // A number marks a later form, which another member may need.
+        var isNewer = merged.TextOf(mark).Span is [>= (byte)'0' and <= (byte)'9', ..];
+        return isNewer || good.TextOf(mark).IsEmpty || good.Tree.Find(mark) is not null ? merged : merged.With(mark, good);
     }
 
     /// <returns>Null if no member goes back.</returns>

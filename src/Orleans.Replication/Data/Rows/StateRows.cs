@@ -47,7 +47,7 @@ internal sealed class StateRows
     {
         var values = source.Layout.ValuesOf(services, DataNames.Split(source.Provider).Name);
         var classes = new KnownClasses(services.GetRequiredService<IOptions<TypeManifestOptions>>().Value, []);
-        var members = new PlainMembers(values?.IsOrleansBinary ?? false, values?.JsonSettings, classes);
+        var members = new PlainMembers(values?.IsOrleansBinary ?? false, values?.JsonSettings, classes, values?.TextJsonOptions);
         var grainClass = services.GetRequiredService<IDeclaredStates>().FindLoadedClass(source.GrainType);
         return new(source.StateName, stateType, new(members), new(grainClass));
     }

@@ -5,6 +5,7 @@ using Microsoft.Extensions.Logging;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Serialization.Builds;
 using Orleans.Replication.Serialization.Classes;
+using Orleans.Replication.Serialization.Json;
 using Orleans.Replication.Serialization.Kept;
 using Orleans.Replication.Serialization.Shapes;
 using Orleans.Replication.Serialization.TypeNames;
@@ -170,7 +171,9 @@ public sealed class RunningBuilds : IDisposable, IShapeNameStore, ILogger
     {
         var values = ValuesOf(format, build);
         var sessions = _binary[build.Name].GetRequiredService<SerializerSessionPool>();
-        RecordFormat records = format == Builds.Json ? new JsonRecords(values.JsonSettings!) : new BinaryRecords(new(sessions), sessions);
+        RecordFormat records = format == Builds.Json
+            ? new JsonRecords(() => new JsonModels(values.JsonSettings!, own: null))
+            : new BinaryRecords(new(sessions), sessions);
         return new(values, records, rules, "storage/Default");
     }
 

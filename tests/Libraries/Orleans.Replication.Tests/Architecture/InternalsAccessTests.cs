@@ -39,6 +39,8 @@ public sealed partial class InternalsAccessTests
         "StackOrder.cs: ReflectionExtensions", "JsonFormat.cs: OwnMembers", "BinaryFormat.cs: OwnField",
         "StoredFormat.cs: ReflectionExtensions", "StoredFormat.cs: OwnMembers", "OmittedFields.cs: OwnMembers", "OmittedFields.cs: OwnField",
         "ObjectJson.cs: OwnField", "ObjectJson.cs: GetProperty", "PlainMembers.cs: ReflectionExtensions", "PlainMembers.cs: OwnMembers",
+        "MarkedContracts.cs: OwnField", "UnknownModels.cs: ReflectionExtensions", "UnknownModels.cs: OwnMembers", "StoredFormat.cs: OwnField",
+        "ValueComparison.Hidden.cs: UnsafeAccessor", "ValueComparison.Hidden.cs: OwnField", "PublicGetters.cs: OwnMembers",
         "StateMethod.cs: NonPublic", "MovedTypes.cs: GetType", "JsonProbe.cs: GetType", "FailureFilter.cs: GetType",
         // The code of the application.
         "ViewCode.cs: NonPublic", "SelectorCode.cs: GetMethod", "SelectorCode.cs: NonPublic",

@@ -23,8 +23,8 @@ public sealed class SiloLayerTests
 
     private static readonly PackageLayers Values = new(
         SiloPackage.Values,
-        "Common", "Internals", "Classes", "Binary", "Records", "Shapes", "RoundTrips", "Json", "Kept", "States", "TypeNames", "Values",
-        "Contracts", "Builds", "Data");
+        "Common", "Internals", "Classes", "Binary", "Records", "Shapes", "RoundTrips", "Json", "TextJson", "Kept", "States", "TypeNames",
+        "Values", "Contracts", "Builds", "Data");
 
     [Fact]
     public void Each_folder_is_a_layer() => AssertOnly(Layers.FoldersWithoutLayer().Concat(Values.FoldersWithoutLayer()));

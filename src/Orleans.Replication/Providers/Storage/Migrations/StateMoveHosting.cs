@@ -42,8 +42,9 @@ public static partial class RaftReplicationExtensions
         // The target must keep what this provider keeps. Otherwise, their states would never be equal.
         builder.Services.Replace(ServiceDescriptor.Singleton(
             services => new JsonAdvice(services.GetRequiredService<ILoggerFactory>()) { IsMovingOut = true }));
-        builder.Services.AddOptions<OrleansJsonSerializerOptions>().PostConfigure<InternalParts, JsonAdvice>((json, parts, advice) =>
-            json.JsonSerializerSettings.ContractResolver ??= JsonContracts.Create(json.JsonSerializerSettings, parts, advice));
+        builder.Services.AddOptions<OrleansJsonSerializerOptions>().PostConfigure<InternalParts, JsonAdvice, IServiceProvider>(
+            (json, parts, advice, all) => json.JsonSerializerSettings.ContractResolver ??=
+                JsonContracts.Create(json.JsonSerializerSettings, parts, advice, KnownVersion.ForJson(all)));
         return builder;
     }
 }

@@ -29,8 +29,6 @@ internal static class EventEncoder
                 throw RefusedWrite.Changed(subject, difference);
         }
 
-        if (!isDeep)
-            checks?.Lost.Watch(WriteChecks.ClassOf(values.First()), part, bytes, sessions);
         return bytes;
     }
 

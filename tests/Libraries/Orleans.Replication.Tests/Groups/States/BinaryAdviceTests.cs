@@ -28,29 +28,32 @@ public sealed partial class BinaryAdviceTests(BinaryAdviceTests.Silo silo) : ICl
     private IReplicationGroup Group => Services.GetRequiredService<IReplicationGroup>();
 
     [Fact]
-    public async Task Each_lost_private_member_is_named_once_and_the_write_succeeds()
+    public async Task Each_lost_member_that_no_getter_shows_is_named_once_and_the_write_succeeds()
     {
-        var price = new Price(3000) { Currency = "NOK", Note = "a", Discount = 5, Cache = 1 };
+        var price = new Price(0) { Currency = "NOK", Note = "a", Discount = 5, Cache = 1 };
 
         Assert.Equal("NOK", (await StoreAsync<Price, Price>(price)).Currency);
         await StoreAsync<List<object>, List<object>>([price]);
 
-        Assert.All((string[])["cents", "Note", "Discount"], name => Assert.Single(Warnings($"+Price.{name} is not stored")));
-        Assert.Equal(3, Warnings("+Price.").Count());
+        Assert.All((string[])["Note", "Discount"], name => Assert.Single(Warnings($"+Price.{name} is not stored")));
+        Assert.Equal(2, Warnings("+Price.").Count());
     }
 
     [Fact]
-    public async Task Each_kind_of_data_names_a_lost_member()
+    public async Task Each_kind_of_data_refuses_a_lost_member_that_a_getter_shows()
     {
         var values = ProviderValues.Of(Services, DataNames.Journals, "Default");
         var serializer = Services.GetRequiredService<Serializer>();
 
-        values.WriteAndRead<object>(new Journaled(1), "The event", state: default);
         var checks = Services.GetRequiredService<WriteChecks>();
-        EventBatch.Encode(StreamId.Create("a", "b"), [new Published(1)], context: null, serializer, checks);
-        await EditAsync<Agreed, Agreed>(new(1), "agreed");
+        Exception[] errors =
+        [
+            Assert.Throws<ArgumentException>(() => values.WriteAndRead<object>(new Counted(1), "The event", state: default)),
+            Assert.Throws<ArgumentException>(() => EventBatch.Encode(StreamId.Create("a", "b"), [new Counted(1)], context: null, serializer, checks)),
+            await Assert.ThrowsAsync<ArgumentException>(() => EditAsync<Counted, Counted>(new(1), "agreed")),
+        ];
 
-        Assert.All((string[])["Journaled", "Published", "Agreed"], name => Assert.Single(Warnings($"+{name}.count ")));
+        Assert.All(errors, error => Assert.Matches(@"\+Counted\.count .* keep the parameter in a field", error.Message));
     }
 
     [Fact]
@@ -73,13 +76,13 @@ public sealed partial class BinaryAdviceTests(BinaryAdviceTests.Silo silo) : ICl
     {
         var value = new Canvas { Scratch = ScratchOf(kind) };
         var copy = new Canvas { Scratch = ScratchOf(kind) };
-        var bytes = Services.GetRequiredService<Serializer>().SerializeToArray(value);
         var before = GC.GetAllocatedBytesForCurrentThread();
 
-        Services.GetRequiredService<WriteChecks>().Lost.Compare(value, bytes, () => copy);
+        Assert.Null(Services.GetRequiredService<WriteChecks>().CompareBinary(value, copy));
 
         Assert.InRange(GC.GetAllocatedBytesForCurrentThread() - before, 0, 8 << 20);
         Assert.Empty(Warnings("+Canvas.Scratch"));
+        Assert.InRange(Warnings("+Canvas has so much data").Count(), kind == "buffer" ? 0 : 1, 1);
     }
 
     [Fact]
@@ -200,23 +203,7 @@ public sealed partial class BinaryAdviceTests(BinaryAdviceTests.Silo silo) : ICl
     }
 
     [GenerateSerializer]
-    internal sealed class Journaled(int count)
-    {
-        [Id(0)] public int Number { get; set; }
-
-        public int Count => count;
-    }
-
-    [GenerateSerializer]
-    internal sealed class Published(int count)
-    {
-        [Id(0)] public int Number { get; set; }
-
-        public int Count => count;
-    }
-
-    [GenerateSerializer]
-    internal sealed class Agreed(int count)
+    internal sealed class Counted(int count)
     {
         [Id(0)] public int Number { get; set; }
 
@@ -253,7 +240,7 @@ public sealed partial class BinaryAdviceTests(BinaryAdviceTests.Silo silo) : ICl
 
     internal sealed partial class Canvas
     {
-        public object? Scratch { get; set; }
+        internal object? Scratch { get; set; }
     }
 
     [GenerateSerializer]

@@ -88,8 +88,10 @@ public sealed class JsonContractsTests : IDisposable
         var plain = new Plain { Link = new(null, default), Names = { "a" }, Lines = null! };
 
         Assert.Equal($"{_stock.Serialize(plain)}", $"{Ours.SerializeFormer(plain)}");
-        Assert.Equal($"{_stock.Serialize(plain)}"[..^1] + ""","$exact":true}""", $"{Ours.Serialize(plain)}");
-        Assert.True(ReadBack(plain) is { Lines: [] } read && read.Names.Contains("A"));
+        var ofVersion9 = JsonContracts.AddTo(_stock, new(_loggers), new(_loggers), mayUseNewest: () => false).Serialize(plain);
+        Assert.Equal($"{_stock.Serialize(plain)}"[..^1] + ""","$exact":true}""", $"{ofVersion9}");
+        Assert.Empty(Ours.Deserialize<Plain>(ofVersion9)!.Lines);
+        Assert.True(ReadBack(plain) is { Lines: null } read && read.Names.Contains("A"));
         Assert.Empty(_log);
     }
 

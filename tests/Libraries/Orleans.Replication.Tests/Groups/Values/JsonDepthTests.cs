@@ -31,9 +31,21 @@ public sealed class JsonDepthTests
     {
         var writer = new ProviderValues(Contracts());
 
-        Assert.Contains("stack", Assert.Throws<ArgumentException>(() => writer.Write(Nested(100_000), "It")).Message, StringComparison.Ordinal);
+        // Optimized code can fit all these levels into the usual stack.
+        Exception? error = null;
+        ReadOnlyMemory<byte> next = default;
+        var thread = new Thread(Write, maxStackSize: 1 << 20);
+        thread.Start();
+        thread.Join();
 
-        Assert.Equal(Plain().Serialize(Nested(5)).ToString(), Encoding.UTF8.GetString(writer.Write(Nested(5), "It").Span));
+        Assert.Contains("stack", Assert.IsType<ArgumentException>(error).Message, StringComparison.Ordinal);
+        Assert.Equal(Plain().Serialize(Nested(5)).ToString(), Encoding.UTF8.GetString(next.Span));
+
+        void Write()
+        {
+            error = Record.Exception(() => writer.Write(Nested(100_000), "It"));
+            Record.Exception(() => next = writer.Write(Nested(5), "It"));
+        }
 
         List<object?> Nested(int levels) => [Enumerable.Range(0, levels).Aggregate((object?)null, (inner, level) => kind switch
         {

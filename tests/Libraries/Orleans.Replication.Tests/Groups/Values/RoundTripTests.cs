@@ -1,6 +1,5 @@
 using System.Collections.Concurrent;
 using System.Collections.Immutable;
-using System.Runtime.Serialization;
 using CsCheck;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
@@ -102,14 +101,14 @@ public sealed partial class RoundTripTests : IDisposable
     [Fact]
     public async Task JSON_refuses_a_type_of_the_framework_whose_content_it_drops()
     {
-        const string Reason = "Value would be read with another value";
+        const string Reason = "Store an array or a List";
         byte[] bytes = [1, 2];
 
         await AssertRefusedAsync(Json, new Box<ReadOnlyMemory<byte>>(bytes), Reason);
         await AssertRefusedAsync(Json, new Box<Memory<float>>(new float[1]), Reason);
         await AssertRefusedAsync(Json, new Box<PriorityQueue<int, int>>(new([(1, 1)])), Reason);
         await AssertRefusedAsync(Json, new Box<JsonElement>(JsonElement.Parse("[1]")), "nothing was written");
-        await AssertRefusedAsync(Json, new Box<Dictionary<(int, int), int>>(new() { [(1, 2)] = 3 }), "whose keys are objects or tuples");
+        await AssertRefusedAsync(Json, new Box<Dictionary<(int, int), int>>(new() { [(1, 2)] = 3 }), "Use texts or numbers as keys");
         Assert.Equal(bytes, (await WriteAsync(Services, Binary, new Box<ReadOnlyMemory<byte>>(bytes))).Value.ToArray());
     }
 
@@ -156,12 +155,11 @@ public sealed partial class RoundTripTests : IDisposable
     }
 
     [Fact]
-    public async Task A_callback_or_a_converter_may_change_a_value()
+    public async Task A_converter_may_change_a_value()
     {
         var services = Build(json => json.Converters.Add(new Whole()));
 
         Assert.Equal(1, (await WriteAsync(services, Json, new Box<decimal>(1.25m))).Value);
-        Assert.False((await WriteAsync(services, Json, new Resets { IsOnline = true })).IsOnline);
     }
 
     [Fact]
@@ -332,15 +330,6 @@ public sealed partial class RoundTripTests : IDisposable
     internal sealed partial class Forgotten
     {
         public int Discount { get; set; }
-    }
-
-    [GenerateSerializer]
-    internal sealed class Resets
-    {
-        [Id(0)] public bool IsOnline { get; set; }
-
-        [OnDeserialized]
-        private void OnRead(StreamingContext context) => IsOnline = false;
     }
 
     /// <summary>Stores amounts without their fraction.</summary>
