@@ -5,6 +5,8 @@ using Orleans.Replication.Benchmarks.Load;
 using Orleans.Replication.Benchmarks.Storage;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Serialization.Values;
+using Orleans.Serialization;
+using Orleans.Storage;
 
 namespace Orleans.Replication.Benchmarks.States;
 
@@ -21,9 +23,12 @@ internal sealed class ChecksCommand : Command
             .UseLocalhostClustering()
             .AddRaftReplication(options => options.DataDirectory = Path.GetTempPath())
             .AddRaftGrainStorage("json")
+            .AddRaftGrainStorage("text-json", options => options.GrainStorageSerializer =
+                new SystemTextJsonGrainStorageSerializer(
+                    Microsoft.Extensions.Options.Options.Create(new SystemTextJsonGrainStorageSerializerOptions())))
             .AddRaftGrainStorage("binary", options => options.UseBinarySerializer = true)).Build();
         var orders = (
-            from format in (string[])["json", "binary"]
+            from format in (string[])["json", "text-json", "binary"]
             from lines in (int[])[20, 300]
             let values = ProviderValues.Of(host.Services, DataNames.Storage, format)
             let order = new Order { Changed = DateTime.UtcNow, Lines = [.. Enumerable.Range(0, lines).Select(CreateLine)] }
