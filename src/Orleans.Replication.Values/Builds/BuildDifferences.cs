@@ -209,7 +209,7 @@ internal sealed class BuildDifferences
         foreach (var (inner, _, known) in field.MembersWith(shape, _shapeOf))
         {
             // A member that a class lacks was judged above, as a whole.
-            var isSkipped = known is null && shape?.Type?.Has<GenerateSerializerAttribute>() == true;
+            var isSkipped = known is null && shape?.Type is { UnionValue: null } declared && declared.Has<GenerateSerializerAttribute>();
             if (!isSkipped && Find(inner, known, matters) is { } found)
                 return found;
         }

@@ -59,7 +59,7 @@ internal sealed class LayoutWriter(SerializerSessionPool sessions, TypeConverter
 
         // The members of such a class show what it contains. An operation may have a type argument only for its state.
         var hasOnlyMembers = declared.BaseType == typeof(object) && declared.Has<GenerateSerializerAttribute>();
-        foreach (var part in hasOnlyMembers ? [] : declared.Parts)
+        foreach (var part in declared.UnionValue is not null ? declared.UnionCases : hasOnlyMembers ? [] : declared.Parts)
             Find(part);
         if (!declared.IsSealed && !IsOfFramework(declared))
         {
