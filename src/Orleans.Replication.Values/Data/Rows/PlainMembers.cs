@@ -84,7 +84,9 @@ internal sealed class PlainMembers
         if (_json.Of(type) is not ClassModel model)
             return new(Name(FieldsOf(type), items), IsOpaque: true);
         var visible = model.Members.Where(IsStored).Select(member => member.Declared!).Union(OthersIn(type)).ToList();
-        var isHidden = visible.Count == 0 && (!isKnown || (!_isBinary && _converting is null && _json is JsonModels));
+
+        // A converter of the member that holds the value may store its fields.
+        var isHidden = visible.Count == 0 && (!isKnown || !(_isBinary || model.Members.Any(one => one.Declared is { } own && IsIgnored(own))));
         return new(Name(isHidden ? FieldsOf(type) : visible, items), IsOpaque: !isKnown || isHidden);
     }
 
