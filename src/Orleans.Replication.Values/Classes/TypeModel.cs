@@ -46,8 +46,8 @@ internal abstract class TypeModels
         Nullable.GetUnderlyingType(type) ?? type, static (type, self) => self.IsPlain(type) ? self.CreateObstacle(type) : null, this);
 
     /// <summary>Like <see cref="FindObstacle"/>, also for the items of a collection.</summary>
-    public string? FindObstacleIn(Type type) => FindObstacle(type)
-        ?? (type.IsOfRuntime && IsPlain(type) ? type.Parts.Select(FindObstacleIn).FirstOrDefault(one => one is not null) : null);
+    public string? FindObstacleIn(Type type, Predicate<Type>? isSkipped = null) => isSkipped?.Invoke(type) == true ? null : FindObstacle(type)
+        ?? (type.IsOfRuntime && IsPlain(type) ? type.Parts.Select(one => FindObstacleIn(one, isSkipped)).OfType<string>().FirstOrDefault() : null);
 
     /// <summary>Returns the name that is stored for a value of an enum, if that is not the declared one.</summary>
     public virtual string? StoredNameOf(FieldInfo value) => null;

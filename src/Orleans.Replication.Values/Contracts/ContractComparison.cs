@@ -115,6 +115,9 @@ internal sealed partial class ContractComparison
             return;
         }
 
+        // One class that System.Text.Json refuses makes the whole state opaque, and each of its records unreadable.
+        if (_now is { IsTextJson: true, Obstacle: { } obstacle } && _now.Type.Text != _former.Type.Text)
+            _found.Breaks.Add($"Its value {obstacle}");
         Compare(_former.Type, _now.Type, new(_now.Type.Arguments is [] ? ShortNameOf(_now.Type) : "state"), isNamed: false);
         var unchanged = _set.SharedWith(_formerSet);
         while (_waiting.TryDequeue(out var next))
@@ -161,7 +164,7 @@ internal sealed partial class ContractComparison
             // Without a declared type, only the name of a class says what a value is.
             var hasName = formerClass?.Kind == TypeKind.Abstract || FrameworkTypes.IsInterface(stored.Name)
                 || (NamesObjects && (formerClass?.Kind is TypeKind.Class or TypeKind.Struct || stored.Name == "string"));
-            if (isNamed || !hasName)
+            if (isNamed || !hasName || _now.IsTextJson)
                 BreakType(former, now, path);
             return;
         }
@@ -234,7 +237,7 @@ internal sealed partial class ContractComparison
         var fits = isNamed ? stored.Name == read.Name
             : hasName ? FrameworkTypes.Holds(stored.Name, read.Name)
             : IsBinary ? FrameworkTypes.ReadsBinary(stored.Name, read.Name)
-            : FrameworkTypes.ReadsJson(stored.Name, read.Name);
+            : FrameworkTypes.ReadsJson(stored.Name, read.Name, _now.IsTextJson);
 
         // A class reads the items of its interface, whatever name the record has for them.
         var isUnwrapped = IsBinary && hasName && !isNamed && !FrameworkTypes.IsInterface(read.Name)
@@ -262,7 +265,7 @@ internal sealed partial class ContractComparison
             if ((named ?? now).Kind == TypeKind.Abstract)
                 Break(path, $"can hold a stored {former.Type}, but its class is abstract now. Keep a class that can be created.");
             else
-                Pair(former, named ?? now, path, NamesObjects);
+                Pair(former, named ?? now, path, NamesObjects || (_now.IsTextJson && former is { Aliases: [_, ..], Subclasses: [_, ..] }));
         }
 
         CompareSubclasses(former, now, candidates, path);
@@ -277,7 +280,11 @@ internal sealed partial class ContractComparison
         {
             var isRetired = former.RetiredSubclasses.Exists(one => one.Text == subclass.Type.Text);
             var successor = byName[subclass.Type.Text].Concat(candidates).FirstOrDefault(one => IsFoundBy(one, subclass.Name));
-            if (successor is not null)
+            if (_now.IsTextJson && successor is not null && successor.Type.Text != subclass.Type.Text && byName.Contains(subclass.Type.Text))
+            {
+                Break(path, $"would read a stored {subclass.Type} as {successor.Type}. {RenameAdvice(subclass.Name)}");
+            }
+            else if (successor is not null)
             {
                 Pair(subclass, successor, path.ToSubclass(ShortNameOf(subclass.Type)), isNamed: true);
                 if (!isRetired)
@@ -312,7 +319,10 @@ internal sealed partial class ContractComparison
     {
         if (!IsFirst(former, now, Visit.Name))
             return;
-        foreach (var name in former.RetiredNames.Prepend(former.Name))
+
+        // System.Text.Json has a name for each base class and interface that declares the class.
+        var further = former.Aliases.Skip(1).Where(_ => _now.IsTextJson).Select(alias => former.Name with { Alias = alias });
+        foreach (var name in former.RetiredNames.Prepend(former.Name).Concat(further))
         {
             if (!IsFoundBy(now, name) && !IsOnlyChoice(former, now, name))
                 Break(path, $"was stored with the class name {Show(name)}, which does not lead to {now.Type}. {RenameAdvice(name)}");
@@ -345,7 +355,7 @@ internal sealed partial class ContractComparison
         && (name.FullName != former.Type.Name || Find(former.Type) is null)
         && former.LiveMembers.All(member => FindByName(now.Members, member.Name) is not null);
 
-    private string Show(ClassName name) => $"'{(IsBinary ? name.Alias : null) ?? Uri.UnescapeDataString(name.FullName)}'";
+    private string Show(ClassName name) => $"'{(IsBinary || _now.IsTextJson ? name.Alias : null) ?? Uri.UnescapeDataString(name.FullName)}'";
 
     private string RenameAdvice(ClassName name) =>
         _now.IsTextJson ? (name.Alias is null ? "" : $"Its [System.Text.Json.Serialization.JsonDerivedType] must keep the name in '{name.Alias}'.")

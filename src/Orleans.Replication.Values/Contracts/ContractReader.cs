@@ -73,6 +73,10 @@ internal sealed class ContractReader(string format, TypeModels models, ContractS
         return type;
     }
 
+    /// <summary>Says why no value of a type can be stored; null if no reason is known.</summary>
+    public string? FindObstacle(Type type) =>
+        type.ContainsGenericParameters ? null : models.FindObstacleIn(type, isSkipped: one => one.IsOfApplication && SubclassesOf(one).Any());
+
     /// <summary>Like <see cref="Read"/>, for events of the type <c>object</c> whose classes are known.</summary>
     public StoredType ReadEvents(Type view, IEnumerable<Type> events, CancellationToken cancellationToken)
     {
@@ -240,6 +244,7 @@ internal sealed class ContractReader(string format, TypeModels models, ContractS
     private void AddCases(Type union, TypeContract contract)
     {
         contract.Subclasses.AddRange(CasesOf(union).Select(TypeOf));
+        contract.FindsCaseByNames = models.Of(union) is InlineUnionModel { Classifier.Method.DeclaringType.IsOfApplication: false };
         if (models.FindObstacle(union) is { } obstacle)
             contract.Obstacles.Add($"A stored value {obstacle}");
     }
@@ -263,7 +268,8 @@ internal sealed class ContractReader(string format, TypeModels models, ContractS
         foreach (var member in model.Members.Where(one => one.Key.Name != "" && (one.IsWritten || one.IsRead)))
         {
             var isPlain = member is { IsRead: true, IsConditional: false, Conversion: Conversion.None, InnerConversion: Conversion.None };
-            if (isPlain && member is { Declared: { } declared, Type.UnionValue: null } && models.FindObstacleIn(member.Type) is { } obstacle)
+            if (isPlain && member is { Declared: { } declared, Type.UnionValue: null } && FindObstacle(member.Type) is { } obstacle
+                && !IsFilled(model, member))
                 contract.Obstacles.Add($"The member {MemberNames.InSource(declared)} {obstacle}");
             if (!member.IsIdMember)
                 contract.Members.Add(Describe(member));
@@ -271,6 +277,10 @@ internal sealed class ContractReader(string format, TypeModels models, ContractS
                 contract.IdMembers.Add(Describe(member));
         }
     }
+
+    /// <summary>True if a reader fills the initial object of a member, and so needs no constructor for it.</summary>
+    private bool IsFilled(ClassModel owner, MemberModel member) => member.Type is { IsOfRuntime: false, IsClass: true } && (member.ShowsField
+        || (models is JsonModels && SkippedInitializers.In(owner.Type, classes: null).Contains(MemberNames.Loose(member.Name))));
 
     private MemberContract Describe(MemberModel member)
     {

@@ -144,7 +144,8 @@ internal static class ContractRules
 
     /// <summary>Describes each member that can never be stored. That is no error, because the member may always be null.</summary>
     public static IEnumerable<string> FindObstacles(IEnumerable<DeclaredContract> states) => states
-        .SelectMany(own => own.Build.TypesIn(own.State.Format, own.State.Type)).SelectMany(type => type.Obstacles).Distinct()
+        .SelectMany(own => own.Build.TypesIn(own.State.Format, own.State.Type)).SelectMany(type => type.Obstacles)
+        .Concat(from own in states where own.State.Obstacle is not null select $"The value of {own.Address} {own.State.Obstacle}").Distinct()
         .Select(obstacle => $"{obstacle} Each write with such a value is refused.");
 
     /// <summary>For a state without records: nothing can be misread, and no former member needs to be remembered.</summary>

@@ -53,6 +53,9 @@ internal sealed record StateContract(StateAddress Address, string Format, Stored
     /// <summary>System.Text.Json, with names that are read only in their case, and with names that are read in any case.</summary>
     public const string TextJson = "text-json", TextJsonInAnyCase = "text-json-any-case";
 
+    /// <summary>Says why the state itself can never be stored; null if no reason is known. The text does not have that.</summary>
+    public string? Obstacle { get; init; }
+
     public bool IsBinary => Format == Binary;
 
     public bool IsTextJson => Format.StartsWith(TextJson, StringComparison.Ordinal);
@@ -115,6 +118,9 @@ internal sealed record TypeContract(string Format, TypeKind Kind, StoredType Typ
 
     /// <summary>True for a union of C#. Its kind is abstract, and its cases are its <see cref="Subclasses"/>. It is a remark.</summary>
     public bool IsUnion { get; set; }
+
+    /// <summary>True for a union whose stored objects show their case only by the names of their members. The text does not have that.</summary>
+    public bool FindsCaseByNames { get; set; }
 
     /// <summary>Says for each member that can never be stored why that is so. The text does not have these.</summary>
     public List<string> Obstacles { get; init; } = [];

@@ -96,8 +96,9 @@ internal static class FrameworkTypes
     }
 
     /// <summary>Like <see cref="ReadsBinary"/>, for JSON without names of classes. A set would drop repeated items.</summary>
-    public static bool ReadsJson(string stored, string now) => stored == now
-        || (Collections.ContainsKey(stored) && Collections.ContainsKey(now) && (IsSet(stored) || !IsSet(now)));
+    public static bool ReadsJson(string stored, string now, bool isTextJson) => stored == now
+        || (Collections.ContainsKey(stored) && Collections.ContainsKey(now) && (IsSet(stored) || !IsSet(now))
+            && !(isTextJson && now is "ReadOnlyCollection" or "ReadOnlyDictionary" or "FrozenSet" or "FrozenDictionary"));
 
     private static string NameOf(CollectionType row) => row.Type.IsArray ? StoredType.ArrayName : NameOf(row.Type);
 

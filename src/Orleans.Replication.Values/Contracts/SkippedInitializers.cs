@@ -13,12 +13,13 @@ namespace Orleans.Replication.Serialization.Contracts;
 internal static class SkippedInitializers
 {
     /// <summary>Returns the <see cref="MemberNames.Loose"/> names of the members that start with another value than 0 or null.</summary>
-    public static HashSet<string> In(Type type, KnownClasses classes)
+    /// <param name="classes">Null to find them also in a class whose constructor runs.</param>
+    public static HashSet<string> In(Type type, KnownClasses? classes)
     {
         HashSet<string> names = [];
         try
         {
-            if (IsPrepared(type, classes))
+            if (classes is not null && IsPrepared(type, classes))
                 return names;
             foreach (var owner in type.OwnLevels)
                 names.UnionWith(owner.GetConstructors(ReflectionExtensions.Own).SelectMany(InitializedBy).Select(MemberNames.Loose));

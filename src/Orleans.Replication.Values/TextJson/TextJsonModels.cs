@@ -67,20 +67,24 @@ internal sealed class TextJsonModels(JsonSerializerOptions given) : TypeModels
             },
             JsonTypeInfoKind.Union => new InlineUnionModel(type, [.. info.UnionCases.Select(one => one.CaseType)], info.TypeClassifier),
             _ when type == typeof(object) => new AbstractModel(type),
+
+            // A source-generated context has the declared interface of a collection, but not the class of its value.
+            null when type.ArgumentsOf(typeof(IReadOnlyDictionary<,>)) is [var key, var value] =>
+                new CollectionModel(type, value) { HasTextKeys = true, Key = key },
+            null when type.AsScalar is null && type.ArgumentsOf(typeof(IEnumerable<>)) is [var item] => new CollectionModel(type, item),
             _ => type.AsScalar is { } scalar ? new ScalarModel(scalar) : new OpaqueModel(type),
         };
     }
 
     protected override string? CreateObstacle(Type type) => InfoOf(type) switch
     {
-        null => $"has the type {type}, which System.Text.Json refuses. If the options have a source-generated context, add "
-            + $"[{Namespace}.JsonSerializable] for it. Otherwise two members may have one name.",
+        null => $"has the type {type}, which System.Text.Json refuses. {RefusalOf(type)}",
         { Kind: JsonTypeInfoKind.Union, TypeClassifier: null } union
             when union.UnionCases.CountBy(one => TokenOf(one.CaseType)).Any(one => one.Value > 1) =>
             $"is the union {type}, whose cases System.Text.Json cannot tell apart. {TextJsonFormat.UnionRemedy}",
         { Kind: JsonTypeInfoKind.Object, PolymorphismOptions: null } when type.IsAbstract =>
             $"has the abstract type {type}, which System.Text.Json cannot create. {TextJsonFormat.SubclassRemedy(type)}",
-        { Kind: JsonTypeInfoKind.Object, CreateObject: null, ConstructorAttributeProvider: null } when type.IsClass && !type.IsAbstract =>
+        { Kind: JsonTypeInfoKind.Object, CreateObject: null, ConstructorAttributeProvider: null, PolymorphismOptions: null } when type.IsClass =>
             $"has the type {type}, for which System.Text.Json finds no constructor. Mark one [{Namespace}.JsonConstructor].",
         { Kind: JsonTypeInfoKind.Dictionary, KeyType: { } key } when InfoOf(key)?.Kind is not JsonTypeInfoKind.None =>
             $"has keys of the type {key}, which System.Text.Json cannot write as a name. Use texts or numbers as keys, or give that type a "
@@ -129,6 +133,18 @@ internal sealed class TextJsonModels(JsonSerializerOptions given) : TypeModels
         return type.IsOfApplication ? Conversion.Custom
             : type == typeof(JsonStringEnumConverter) || type.Definition == typeof(JsonStringEnumConverter<>) ? Conversion.Names
             : Conversion.Lossless;
+    }
+
+    private string RefusalOf(Type type)
+    {
+        try
+        {
+            return Options.TryGetTypeInfo(type, out _) ? "" : $"Add [{Namespace}.JsonSerializable] for it to the source-generated context.";
+        }
+        catch (Exception error) when (error is not OutOfMemoryException)
+        {
+            return error.Message;
+        }
     }
 
     /// <summary>Without a classifier, only the first token of a value selects the case of a union.</summary>

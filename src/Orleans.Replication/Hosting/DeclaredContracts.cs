@@ -171,7 +171,7 @@ internal sealed partial class DeclaredContracts(IServiceProvider services, ILogg
             var type = events is []
                 ? reader.Read(state.Stored, cancellationToken)
                 : reader.ReadEvents(state.View!, events, cancellationToken);
-            return new(_build, new(state.Address, reader.Format, reader.Naming, type), state.Place);
+            return new(_build, new(state.Address, reader.Format, reader.Naming, type) { Obstacle = reader.FindObstacle(state.Stored) }, state.Place);
         }
         catch (Exception error) when (error is not OutOfMemoryException && !cancellationToken.IsCancellationRequested)
         {
