@@ -2,12 +2,17 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Options;
 using Newtonsoft.Json;
+using Orleans.Configuration;
+using Orleans.Replication.Internals;
 using Orleans.Replication.Serialization.Contracts;
+using Orleans.Replication.Serialization.Json;
 using Orleans.Replication.Serialization.Kept;
 using Orleans.Replication.Serialization.TypeNames;
 using Orleans.Replication.Serialization.Values;
 using Orleans.Replication.TestSupport;
+using Orleans.Serialization;
 using Orleans.Serialization.Configuration;
+using Orleans.Storage;
 
 namespace Orleans.Replication.Testing.Tests.Contracts;
 
@@ -19,6 +24,7 @@ public sealed class Builds : IDisposable
 {
     public const string Binary = "binary";
     public const string Json = "json";
+    public const string TextJson = "text-json";
 
     private static readonly StateAddress Address = new("player", "state", "storage/Default");
 
@@ -26,7 +32,12 @@ public sealed class Builds : IDisposable
         .AddRaftReplication()
         .UseRaftClustering()
         .AddRaftGrainStorage(Binary, options => options.UseBinarySerializer = true)
-        .AddRaftGrainStorage(Json));
+        .AddRaftGrainStorage(Json)
+        .AddRaftGrainStorage(TextJson, options => options.GrainStorageSerializer = CreateTextJson())
+
+        // JSON is written as in a cluster of the newest version.
+        .Services.AddOptions<RaftGrainStorageOptions>(Json).Configure<IGrainStorageSerializer, InternalParts, JsonAdvice>(
+            (options, stock, parts, advice) => options.GrainStorageSerializer = JsonContracts.AddTo(stock, parts, advice)));
 
     public IServiceProvider Services => _host.Services;
 
@@ -47,22 +58,31 @@ public sealed class Builds : IDisposable
         var set = new ContractSet();
         var settings = new JsonSerializerSettings(ValuesOf(Json).JsonSettings!);
         change?.Invoke(settings);
-        var reader = format == Binary ? ContractReader.ForBinary(set, Classes) : ContractReader.ForJson(Json, settings, set, Classes);
-        set.States[Address] = new(Address, format, reader.Naming, reader.Read(type));
-        return Edit(Edit(set, "Before", "After"), "Later", "After");
+        return format == TextJson ? Describe(type, ValuesOf(format).TextJsonOptions!)
+            : Describe(format == Binary ? ContractReader.ForBinary(set, Classes) : ContractReader.ForJson(Json, settings, set, Classes), set, type);
+    }
+
+    internal ContractSet Describe(Type type, System.Text.Json.JsonSerializerOptions options)
+    {
+        var set = new ContractSet();
+        var format = options.PropertyNameCaseInsensitive ? StateContract.TextJsonInAnyCase : TextJson;
+        return Describe(ContractReader.ForTextJson(format, options, set, Classes), set, type);
     }
 
     internal static ContractSet Edit(ContractSet set, string text, string replacement)
     {
         var edited = ContractText.Parse(ContractText.Write(set).Replace(text, replacement, StringComparison.Ordinal));
 
-        // The text does not have the members that are only declared, nor the initial values.
+        // The text does not have the members that are only declared, the initial values, or the obstacles.
+        edited.States[Address] = edited.States[Address] with { Obstacle = set.States[Address].Obstacle };
         foreach (var type in set.Types)
         {
             var name = StoredType.Parse(type.Type.Text.Replace(text, replacement, StringComparison.Ordinal));
             edited.Find(type.Format, name)?.DeclaredNames.UnionWith(type.DeclaredNames);
             edited.Find(type.Format, name)?.SkippedInitializers = type.SkippedInitializers;
             edited.Find(type.Format, name)?.IsChangedByCopy = type.IsChangedByCopy;
+            edited.Find(type.Format, name)?.FindsCaseByNames = type.FindsCaseByNames;
+            edited.Find(type.Format, name)?.Obstacles.AddRange(type.Obstacles);
         }
 
         return edited;
@@ -96,6 +116,14 @@ public sealed class Builds : IDisposable
         }
 
         return ContractHistory.Of(noted!.Unpack(), Address);
+    }
+
+    private static SystemTextJsonGrainStorageSerializer CreateTextJson() => new(Options.Create(new SystemTextJsonGrainStorageSerializerOptions()));
+
+    private static ContractSet Describe(ContractReader reader, ContractSet set, Type type)
+    {
+        set.States[Address] = new(Address, reader.Format, reader.Naming, reader.Read(type)) { Obstacle = reader.FindObstacle(type) };
+        return Edit(Edit(set, "Before", "After"), "Later", "After");
     }
 
     /// <summary>A silo neither parses nor compares the classes that have not changed. That must give the same result.</summary>

@@ -12,6 +12,7 @@ namespace Orleans.Replication.Testing.Tests.Contracts;
 public sealed partial class EditTableTests(RunningBuilds builds) : IClassFixture<RunningBuilds>
 {
     private const string Safe = "safe";
+    private const string NoRecord = "stores nothing";
 
     /// <summary><see cref="EditTests"/> has these. One cannot be serialized, and one needs a setting.</summary>
     private static readonly Type[] WithoutRow = [typeof(Edits.Endless), typeof(Edits.RenamedWithFormerName)];
@@ -22,7 +23,7 @@ public sealed partial class EditTableTests(RunningBuilds builds) : IClassFixture
 
     public static MatrixTheoryData<string, string> Rows => new(
         typeof(Edits).GetNestedTypes(BindingFlags.NonPublic).Except(WithoutRow).Select(edit => edit.Name),
-        [Builds.Binary, Builds.Json]);
+        [Builds.Binary, Builds.Json, Builds.TextJson]);
 
     [Theory]
     [MemberData(nameof(Rows))]
@@ -43,8 +44,8 @@ public sealed partial class EditTableTests(RunningBuilds builds) : IClassFixture
         Assert.True(verdicts.Length == breaks.Count, found);
         Assert.All(verdicts.Zip(breaks), pair => Assert.Contains(pair.First, pair.Second, StringComparison.Ordinal));
 
-        // A contract cannot see what a converter reads.
-        if (breaks.Count == 0 && (name, format) != (nameof(Edits.WithConverter), Builds.Json))
+        // A contract cannot see what a converter reads. System.Text.Json ignores [Id], so it refuses the first write of some classes.
+        if (breaks.Count == 0 && (name, format) != (nameof(Edits.WithConverter), Builds.Json) && (format, read) != (Builds.TextJson, NoRecord))
             Assert.Empty(fates.Except(PermittedLosses(classes[0], classes[1]).Select(member => $"loses {member}")));
 
         // After a safe edit, an operation of the former build can still change the state.
@@ -129,7 +130,7 @@ public sealed partial class EditTableTests(RunningBuilds builds) : IClassFixture
             builds.Warnings.Clear();
             var result = await builds.ReadAsync(format, value, reader);
             if (result is null)
-                return ["stores nothing"];
+                return [NoRecord];
             if (result is Exception error)
                 return [$"refuses {NamedMember().Match(error.Message)}".TrimEnd()];
             var read = SampleValues.LeavesOf(result).ToList();

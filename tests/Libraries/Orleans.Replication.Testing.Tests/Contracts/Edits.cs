@@ -1,11 +1,12 @@
 using System.Collections.Immutable;
 using Newtonsoft.Json;
 using Newtonsoft.Json.Converters;
+using Text = System.Text.Json.Serialization;
 
 namespace Orleans.Replication.Testing.Tests.Contracts;
 
 /// <summary>Each nested class is one edit, with the class of a state in two or three <see cref="Builds"/>.</summary>
-internal static class Edits
+internal static partial class Edits
 {
     internal static class AddedMember
     {
@@ -80,7 +81,7 @@ internal static class Edits
         [GenerateSerializer]
         internal sealed class After
         {
-            [Id(0), JsonProperty("Gold")] public int Coins { get; set; }
+            [Id(0), JsonProperty("Gold"), Text.JsonPropertyName("Gold")] public int Coins { get; set; }
         }
     }
 
@@ -143,8 +144,8 @@ internal static class Edits
         [GenerateSerializer]
         internal sealed class After
         {
-            [Id(0), JsonProperty(nameof(Before.Gold))] public int OldGold { get; set; }
-            [Id(1), JsonProperty("Gold2"), FilledFrom(nameof(OldGold))] public decimal? Gold { get; set; }
+            [Id(0), JsonProperty(nameof(Before.Gold)), Text.JsonPropertyName(nameof(Before.Gold))] public int OldGold { get; set; }
+            [Id(1), JsonProperty("Gold2"), Text.JsonPropertyName("Gold2"), FilledFrom(nameof(OldGold))] public decimal? Gold { get; set; }
         }
     }
 
@@ -325,7 +326,7 @@ internal static class Edits
         internal sealed class After
         {
             [Id(0)] public int Gold { get; set; }
-            [Id(1), JsonRequired] public string? Name { get; set; }
+            [Id(1), JsonRequired, Text.JsonRequired] public string? Name { get; set; }
         }
     }
 
@@ -525,7 +526,8 @@ internal static class Edits
         [GenerateSerializer]
         internal sealed class Before
         {
-            [Id(0), JsonConverter(typeof(StringEnumConverter))] public BeforeKind Kind { get; set; }
+            [Id(0), JsonConverter(typeof(StringEnumConverter)), Text.JsonConverter(typeof(Text.JsonStringEnumConverter))]
+            public BeforeKind Kind { get; set; }
         }
 
         internal enum AfterKind { New, Pending, Active }
@@ -533,7 +535,8 @@ internal static class Edits
         [GenerateSerializer]
         internal sealed class After
         {
-            [Id(0), JsonConverter(typeof(StringEnumConverter))] public AfterKind Kind { get; set; }
+            [Id(0), JsonConverter(typeof(StringEnumConverter)), Text.JsonConverter(typeof(Text.JsonStringEnumConverter))]
+            public AfterKind Kind { get; set; }
         }
     }
 
@@ -544,7 +547,8 @@ internal static class Edits
         [GenerateSerializer]
         internal sealed class Before
         {
-            [Id(0), JsonConverter(typeof(StringEnumConverter))] public BeforeKind Kind { get; set; }
+            [Id(0), JsonConverter(typeof(StringEnumConverter)), Text.JsonConverter(typeof(Text.JsonStringEnumConverter))]
+            public BeforeKind Kind { get; set; }
         }
 
         internal enum AfterKind { New, Enabled }
@@ -552,7 +556,8 @@ internal static class Edits
         [GenerateSerializer]
         internal sealed class After
         {
-            [Id(0), JsonConverter(typeof(StringEnumConverter))] public AfterKind Kind { get; set; }
+            [Id(0), JsonConverter(typeof(StringEnumConverter)), Text.JsonConverter(typeof(Text.JsonStringEnumConverter))]
+            public AfterKind Kind { get; set; }
         }
     }
 
@@ -590,7 +595,8 @@ internal static class Edits
         [GenerateSerializer]
         internal sealed class After
         {
-            [Id(0), JsonConverter(typeof(StringEnumConverter))] public AfterKind Kind { get; set; }
+            [Id(0), JsonConverter(typeof(StringEnumConverter)), Text.JsonConverter(typeof(Text.JsonStringEnumConverter))]
+            public AfterKind Kind { get; set; }
         }
 
         internal enum LaterKind { New, Pending, Active }
@@ -598,7 +604,8 @@ internal static class Edits
         [GenerateSerializer]
         internal sealed class Later
         {
-            [Id(0), JsonConverter(typeof(StringEnumConverter))] public LaterKind Kind { get; set; }
+            [Id(0), JsonConverter(typeof(StringEnumConverter)), Text.JsonConverter(typeof(Text.JsonStringEnumConverter))]
+            public LaterKind Kind { get; set; }
         }
     }
 
@@ -673,6 +680,7 @@ internal static class Edits
 
     internal static class RemovedSubclass
     {
+        [Text.JsonDerivedType(typeof(BeforeSword), "sword"), Text.JsonDerivedType(typeof(BeforeAxe), "axe")]
         internal interface IBeforeItem;
 
         [GenerateSerializer]
@@ -693,6 +701,7 @@ internal static class Edits
             [Id(0)] public IBeforeItem? Item { get; set; }
         }
 
+        [Text.JsonDerivedType(typeof(AfterSword), "sword")]
         internal interface IAfterItem;
 
         [GenerateSerializer]
@@ -710,7 +719,7 @@ internal static class Edits
 
     internal static class ChangedSubclass
     {
-        [GenerateSerializer]
+        [GenerateSerializer, Text.JsonDerivedType(typeof(BeforeSword), "sword")]
         internal abstract class BeforeItem;
 
         [GenerateSerializer]
@@ -725,7 +734,7 @@ internal static class Edits
             [Id(0)] public BeforeItem? Item { get; set; }
         }
 
-        [GenerateSerializer]
+        [GenerateSerializer, Text.JsonDerivedType(typeof(AfterSword), "sword")]
         internal abstract class AfterItem;
 
         [GenerateSerializer]
@@ -849,8 +858,8 @@ internal static class Edits
         [GenerateSerializer]
         internal sealed class After
         {
-            [Id(0), JsonProperty(nameof(Before.Health))] public int OldHealth { get; set; }
-            [Id(1), JsonProperty("Health2")] public int Health { get; set; }
+            [Id(0), JsonProperty(nameof(Before.Health)), Text.JsonPropertyName(nameof(Before.Health))] public int OldHealth { get; set; }
+            [Id(1), JsonProperty("Health2"), Text.JsonPropertyName("Health2")] public int Health { get; set; }
         }
     }
 
@@ -865,8 +874,8 @@ internal static class Edits
         [GenerateSerializer]
         internal sealed class After
         {
-            [Id(0), JsonProperty(nameof(Before.Health))] public int LegacyHealth { get; set; }
-            [Id(1), JsonProperty("Health2")] public int Health { get; set; }
+            [Id(0), JsonProperty(nameof(Before.Health)), Text.JsonPropertyName(nameof(Before.Health))] public int LegacyHealth { get; set; }
+            [Id(1), JsonProperty("Health2"), Text.JsonPropertyName("Health2")] public int Health { get; set; }
         }
     }
 
@@ -881,8 +890,8 @@ internal static class Edits
         [GenerateSerializer]
         internal sealed class After
         {
-            [Id(0), JsonProperty(nameof(Before.Health))] public int HealthV1 { get; set; }
-            [Id(1), JsonProperty("Health2")] public int Health { get; set; }
+            [Id(0), JsonProperty(nameof(Before.Health)), Text.JsonPropertyName(nameof(Before.Health))] public int HealthV1 { get; set; }
+            [Id(1), JsonProperty("Health2"), Text.JsonPropertyName("Health2")] public int Health { get; set; }
         }
     }
 
@@ -998,7 +1007,7 @@ internal static class Edits
             [Id(0)] public BeforeItem? Item { get; set; }
         }
 
-        [GenerateSerializer]
+        [GenerateSerializer, Text.JsonDerivedType(typeof(AfterSword), "sword")]
         internal class AfterItem
         {
             [Id(0)] public int Gold { get; set; }
@@ -1047,7 +1056,7 @@ internal static class Edits
         internal sealed class After
         {
             [Id(0)] public int Level { get; set; }
-            [Id(1), JsonIgnore] public int Gold { get; set; }
+            [Id(1), JsonIgnore, Text.JsonIgnore] public int Gold { get; set; }
         }
     }
 

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Collections.Immutable;
+using System.Text.Json.Serialization;
 using Orleans.Replication.Serialization.Kept;
 using static Orleans.Replication.Testing.Tests.Contracts.KeptClasses;
 
@@ -48,11 +49,11 @@ public sealed class KeptMemberTests(RunningBuilds builds) : IClassFixture<Runnin
 
     private delegate ImmutableList<BeforeEntry> EntryEdit(ImmutableList<BeforeEntry> entries);
 
-    public static MatrixTheoryData<string, string> LineRows => new(LineEdits.Keys, [Builds.Json, Builds.Binary]);
+    public static MatrixTheoryData<string, string> LineRows => new(LineEdits.Keys, [Builds.Json, Builds.Binary, Builds.TextJson]);
 
-    public static MatrixTheoryData<string, string> EntryRows => new(EntryEdits.Keys, [Builds.Json, Builds.Binary]);
+    public static MatrixTheoryData<string, string> EntryRows => new(EntryEdits.Keys, [Builds.Json, Builds.Binary, Builds.TextJson]);
 
-    public static TheoryData<string> Formats => [Builds.Json, Builds.Binary];
+    public static TheoryData<string> Formats => [Builds.Json, Builds.Binary, Builds.TextJson];
 
     [Theory]
     [MemberData(nameof(LineRows))]
@@ -256,8 +257,9 @@ public sealed class KeptMemberTests(RunningBuilds builds) : IClassFixture<Runnin
         Assert.Equal(10, order.Current!.Discount);
     }
 
+    /// <summary>System.Text.Json shares no objects.</summary>
     [Theory]
-    [MemberData(nameof(Formats))]
+    [InlineData(Builds.Json), InlineData(Builds.Binary)]
     public async Task Shared_objects_stay_shared_while_their_numbers_change(string format)
     {
         var stored = Order();
@@ -291,8 +293,9 @@ public sealed class KeptMemberTests(RunningBuilds builds) : IClassFixture<Runnin
         Assert.Equal(4, Assert.IsType<AfterVoucher>(order.Refund).Fee);
     }
 
+    /// <summary>System.Text.Json stores no stack.</summary>
     [Theory]
-    [MemberData(nameof(Formats))]
+    [InlineData(Builds.Json), InlineData(Builds.Binary)]
     public async Task Values_stay_with_their_items_in_collections_that_have_an_order_of_their_own(string format)
     {
         var numbers = Enumerable.Range(1, 40).ToList();
@@ -319,10 +322,11 @@ public sealed class KeptMemberTests(RunningBuilds builds) : IClassFixture<Runnin
         Assert.Equal((20, null, 500), (order.Price, order.ExactPrice, order.Credit));
     }
 
-    [Fact]
-    public async Task The_result_of_a_getter_is_not_kept()
+    [Theory]
+    [InlineData(Builds.Json), InlineData(Builds.TextJson)]
+    public async Task The_result_of_a_getter_is_not_kept(string format)
     {
-        await SaveAsync(Builds.Json, Order(), _ => { });
+        await SaveAsync(format, Order(), _ => { });
         Assert.DoesNotContain(nameof(After.Summary), builds.LastRecord, StringComparison.Ordinal);
         Assert.Contains(nameof(After.Credit), builds.LastRecord, StringComparison.Ordinal);
     }
@@ -480,9 +484,11 @@ internal static class KeptClasses
     internal sealed record AfterSlot(int Id, int Count, int Weight);
 
     [GenerateSerializer]
+    [JsonDerivedType(typeof(BeforeCard), "card"), JsonDerivedType(typeof(BeforeVoucher), "voucher")]
     internal abstract class BeforePayment;
 
     [GenerateSerializer]
+    [JsonDerivedType(typeof(AfterCard), "card"), JsonDerivedType(typeof(AfterVoucher), "voucher")]
     internal abstract class AfterPayment
     {
         [Id(0)] public int Fee { get; set; }

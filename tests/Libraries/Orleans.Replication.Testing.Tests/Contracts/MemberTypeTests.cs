@@ -50,6 +50,7 @@ public sealed class MemberTypeTests(Builds builds) : IClassFixture<Builds>
     [Theory]
     [InlineData(Builds.Binary)]
     [InlineData(Builds.Json)]
+    [InlineData(Builds.TextJson)]
     public async Task A_change_that_is_called_safe_reads_each_value(string format)
     {
         var contracts = Samples.ToDictionary(sample => sample, sample => Describe(format, sample));
@@ -63,7 +64,7 @@ public sealed class MemberTypeTests(Builds builds) : IClassFixture<Builds>
                 safe += records.Count;
                 foreach (var (record, written) in records)
                 {
-                    if (await now.ReadAsync(builds, format, record) is var read && read != written)
+                    if (await now.ReadAsync(builds, format, record) is var read && read != written && !AreEqualSets(former, now, written, read))
                         misread.Add($"{former} to {now}: {written} is read as {read}");
                 }
             }
@@ -75,6 +76,11 @@ public sealed class MemberTypeTests(Builds builds) : IClassFixture<Builds>
 
     private static bool IsSafe(ContractSet former, ContractSet now) =>
         Builds.Compare(former, now) is { Breaks: [] } found && !found.Notes.Exists(note => note.Contains("rounded", StringComparison.Ordinal));
+
+    /// <summary>Without the names of classes, one set reads another one. The order of a set is no value.</summary>
+    private static bool AreEqualSets(Sample former, Sample now, string written, string read) =>
+        $"{former}".Contains("Set`", StringComparison.Ordinal) && $"{now}".Contains("Set`", StringComparison.Ordinal)
+        && written.Split(' ', '[', ']').Order().SequenceEqual(read.Split(' ', '[', ']').Order());
 
     private static Sample<T> Of<T>(params T[] values) => new(values);
 

@@ -40,9 +40,10 @@ public sealed class ReplacedObjectTests(RunningBuilds builds) : IClassFixture<Ru
         Dictionary,
     }
 
-    public static MatrixTheoryData<string, Place, string> Rows => new(Replacements.Keys, Enum.GetValues<Place>(), [Builds.Json, Builds.Binary]);
+    public static MatrixTheoryData<string, Place, string> Rows =>
+        new(Replacements.Keys, Enum.GetValues<Place>(), [Builds.Json, Builds.Binary, Builds.TextJson]);
 
-    public static TheoryData<string> Formats => [Builds.Json, Builds.Binary];
+    public static TheoryData<string> Formats => [Builds.Json, Builds.Binary, Builds.TextJson];
 
     [Theory]
     [MemberData(nameof(Rows))]

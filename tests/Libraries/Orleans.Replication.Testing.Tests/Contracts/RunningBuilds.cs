@@ -8,6 +8,7 @@ using Orleans.Replication.Serialization.Classes;
 using Orleans.Replication.Serialization.Json;
 using Orleans.Replication.Serialization.Kept;
 using Orleans.Replication.Serialization.Shapes;
+using Orleans.Replication.Serialization.TextJson;
 using Orleans.Replication.Serialization.TypeNames;
 using Orleans.Replication.Serialization.Values;
 using Orleans.Runtime;
@@ -28,6 +29,7 @@ public sealed class RunningBuilds : IDisposable, IShapeNameStore, ILogger
 
     private readonly Dictionary<string, ServiceProvider> _binary;
     private readonly List<(string GrainType, string Note)> _notes = [];
+    private JsonRecords? _textJson;
 
     public RunningBuilds() => _binary = Names.ToDictionary(name => name, CreateBinary);
 
@@ -51,7 +53,7 @@ public sealed class RunningBuilds : IDisposable, IShapeNameStore, ILogger
     }
 
     /// <summary>Stores a value of one build, reads it with the class of another one, and writes that again.</summary>
-    /// <returns>The error instead of a value, if the read is refused. Null if the first write is refused.</returns>
+    /// <returns>The error instead of a value, if the read or the second write is refused. Null if the first write is refused.</returns>
     public Task<object?> ReadAsync(string format, object value, Type reader) => (Task<object?>)typeof(RunningBuilds)
         .GetMethod(nameof(ReadAsAsync), BindingFlags.Instance | BindingFlags.NonPublic)!
         .MakeGenericMethod(value.GetType(), reader).Invoke(this, [format, value])!;
@@ -171,9 +173,12 @@ public sealed class RunningBuilds : IDisposable, IShapeNameStore, ILogger
     {
         var values = ValuesOf(format, build);
         var sessions = _binary[build.Name].GetRequiredService<SerializerSessionPool>();
-        RecordFormat records = format == Builds.Json
-            ? new JsonRecords(() => new JsonModels(values.JsonSettings!, own: null))
-            : new BinaryRecords(new(sessions), sessions);
+        RecordFormat records = format switch
+        {
+            Builds.Json => new JsonRecords(() => new JsonModels(values.JsonSettings!, own: null)),
+            Builds.TextJson => _textJson ??= new JsonRecords(() => new TextJsonModels(values.TextJsonOptions!)),
+            _ => new BinaryRecords(new(sessions), sessions),
+        };
         return new(values, records, rules, "storage/Default");
     }
 
@@ -190,7 +195,7 @@ public sealed class RunningBuilds : IDisposable, IShapeNameStore, ILogger
             return null;
         }
 
-        if (format == Builds.Json)
+        if (format != Builds.Binary)
         {
             var json = Encoding.UTF8.GetString(record.Span);
             record = Encoding.UTF8.GetBytes(json.Replace(typeof(TWritten).Name, typeof(TRead).Name, StringComparison.Ordinal));
@@ -201,19 +206,19 @@ public sealed class RunningBuilds : IDisposable, IShapeNameStore, ILogger
         try
         {
             read = await reading.ReadAsync<TRead>(record, state);
+            await reading.WriteAsync(read, "The state", header: default, state, default);
         }
         catch (Exception error) when (error is not OutOfMemoryException)
         {
             return error;
         }
 
-        await reading.WriteAsync(read, "The state", header: default, state, default);
         return read;
     }
 
     private ProviderValues ValuesOf(string format, Type build) => format == Builds.Binary
         ? _binary[build.Name].GetRequiredService<ProviderValues>()
-        : Contracts.OfflineJson;
+        : format == Builds.Json ? Contracts.OfflineJson : Contracts.ValuesOf(format);
 
     private ServiceProvider CreateBinary(string build) => new ServiceCollection().AddLogging().AddSerializer()
         .AddSingleton<BuildCheck>()
@@ -222,7 +227,8 @@ public sealed class RunningBuilds : IDisposable, IShapeNameStore, ILogger
             new OrleansGrainStorageSerializer(services.GetRequiredService<Serializer>()), new RenamedTypes(services), usesStreams: true))
         .PostConfigure<TypeManifestOptions>(manifest =>
         {
-            foreach (var type in typeof(Edits).GetNestedTypes(BindingFlags.NonPublic).Append(typeof(KeptClasses)).Append(typeof(BookingClasses))
+            foreach (var type in typeof(Edits).GetNestedTypes(BindingFlags.NonPublic)
+                .Concat([typeof(KeptClasses), typeof(BookingClasses), typeof(PrizeClasses)])
                 .SelectMany(edit => edit.GetNestedTypes(BindingFlags.NonPublic)))
             {
                 var name = type.GetCustomAttribute<AliasAttribute>()?.Alias ?? $"{type.DeclaringType!.Name}-{type.Name}";

@@ -44,6 +44,8 @@ internal sealed class SampleValues
             return $"{++_last}";
         if (type.IsAssignableTo(typeof(IEnumerable)))
             return FillCollection(type);
+        if (type.UnionValue is not null)
+            return Activator.CreateInstance(type, Fill(type.UnionCases.First()));
         if (type.IsAbstract)
         {
             return type.DeclaringType!.GetNestedTypes(BindingFlags.NonPublic).Where(one => !one.IsAbstract && one.IsAssignableTo(type))
