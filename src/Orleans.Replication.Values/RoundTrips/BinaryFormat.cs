@@ -31,6 +31,8 @@ internal sealed class BinaryFormat(ICodecProvider codecs) : StoredFormat(new Bin
         ? "If its class has [OmitDefaultMemberValues], remove that attribute or the initial value. No setter or callback may reset it."
         : $"Give it an [Id] (namespace Orleans). {HowToExempt(member, "field: System.NonSerialized")}";
 
+    public override string RemedyForUnion(Type union) => "Give each enum among its cases a [GenerateSerializer] (namespace Orleans).";
+
     /// <summary>A surrogate is a converter of the application. Any other foreign codec is a serializer whose rules are unknown.</summary>
     protected override TypeModel ModelOf(Type type) =>
         base.ModelOf(type) is OpaqueModel && type.IsOfApplication && BinaryModels.SurrogateOf(type, codecs) is null

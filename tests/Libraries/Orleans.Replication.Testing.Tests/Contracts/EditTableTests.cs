@@ -66,8 +66,10 @@ public sealed partial class EditTableTests(RunningBuilds builds) : IClassFixture
         var former = MembersOf(before);
         var now = MembersOf(after).ConvertAll(member => member.Name);
         var onlyRemoves = !now.Except(former.Select(member => member.Name)).Any();
-        return former.Where(member => member.IsDefined(typeof(ObsoleteAttribute)) || (onlyRemoves && !now.Contains(member.Name)))
+        return former.Where(member => member.IsDefined(typeof(ObsoleteAttribute)) || (onlyRemoves && IsRemoved(member.Name)))
             .Select(member => member.Name);
+
+        bool IsRemoved(string name) => now.Count(one => one == name) < former.Count(one => one.Name == name);
     }
 
     /// <summary>Returns the properties of all classes of one build of an edit.</summary>

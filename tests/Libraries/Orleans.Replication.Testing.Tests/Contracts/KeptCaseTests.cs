@@ -84,7 +84,7 @@ public sealed class KeptCaseTests(RunningBuilds builds) : IClassFixture<RunningB
         var write = builds.Contracts.ValuesOf(Builds.Binary)
             .WriteAsync(new Graded(Grade.Epic), "The state", header: default, state: default, TestContext.Current.CancellationToken);
 
-        Assert.Contains("Wrap each", (await Assert.ThrowsAsync<ArgumentException>(write.AsTask)).Message, StringComparison.Ordinal);
+        Assert.Contains("[GenerateSerializer]", (await Assert.ThrowsAsync<ArgumentException>(write.AsTask)).Message, StringComparison.Ordinal);
     }
 
     private Task<After> SaveAsync(string format, After stored, params Action<Before>[] edits)
