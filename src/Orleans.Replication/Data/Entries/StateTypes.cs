@@ -1,5 +1,6 @@
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Serialization.Kept;
 using Orleans.Runtime;
 using Orleans.Storage;
 
@@ -58,11 +59,13 @@ internal sealed class StateTypes(DataMap map, IServiceProvider? services)
             return new(isBinary ? false : null);
         }
 
-        var declared = services.GetRequiredService<IDeclaredStates>()
-            .FindDeclaration(entry.Grain.Type, layout.CatalogNameOf(entry.Provider), entry.Name);
+        var place = layout.CatalogNameOf(entry.Provider);
+        var declared = services.GetRequiredService<IDeclaredStates>().FindDeclaration(entry.Grain.Type, place, entry.Name);
+
+        // The contract of a replicated state does not name its group.
+        var state = new KeptState(entry.Grain, entry.Name, DataNames.KindOf(place) == DataNames.States ? DataNames.States : place);
         return declared is not null && layout.TypeIn(declared) is { } type
-            ? (ValueFormat)Activator.CreateInstance(typeof(ValueFormat<>)
-                .MakeGenericType(type), values, values.WritesJson(), services)!
+            ? (ValueFormat)Activator.CreateInstance(typeof(ValueFormat<>).MakeGenericType(type), values, values.WritesJson(), services, state)!
             : new(values.WritesJson());
     }
 }

@@ -60,7 +60,7 @@ internal sealed class LineDecoder(DataMap map, ImportRequest request, int maxByt
             try
             {
                 if (DataLine.Parse(text) is not RecordLine parsed
-                    || KindChange.Convert(parsed, Mapped(parsed.Id.Provider)) is not { } line)
+                    || KindChange.Convert(parsed, Mapped(parsed.Id.Provider), request.Unchecked) is not { } line)
                     continue;
                 if (open is null)
                     entries.Add(open = Begin(line, number, entries.Count == 0 ? request.PartsBefore : 0));
@@ -192,18 +192,18 @@ internal sealed class LineDecoder(DataMap map, ImportRequest request, int maxByt
 
         if (!hasValue)
             throw new FormatException("It has neither 'value' nor 'base64'.");
-        if (line is { IsPartial: true, Bytes: null } && !request.Unchecked)
-        {
-            throw new FormatException(
-                "'value' does not show all that is stored, so an edit would lose the rest. Change it through the grain. "
-                + "--unchecked stores only what 'value' has.");
-        }
-
         if (line.Original is { } original && !request.Unchecked && entry.Format.HasHiddenMember(original))
         {
             throw new FormatException(
                 "The exported value has a member that the class of this silo lacks, so an edit would lose it. Change the state through the "
                 + "grain. If that member was removed for good, add --unchecked.");
+        }
+
+        if (line is { IsPartial: true, Bytes: null } && !request.Unchecked)
+        {
+            throw new FormatException(
+                "'value' does not show all that is stored, so an edit would lose the rest. Change it through the grain. "
+                + "--unchecked stores only what 'value' has.");
         }
 
         if (line.Bytes is null && entry.Format.KnowsType)

@@ -3,7 +3,9 @@ using System.Text.Json;
 using System.Text.Unicode;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
+using Orleans.Replication.Serialization.Kept;
 using Orleans.Replication.Serialization.Shapes;
+using Orleans.Replication.Serialization.TypeNames;
 using Orleans.Replication.Serialization.Values;
 using Orleans.Serialization;
 using Orleans.Serialization.Session;
@@ -50,7 +52,7 @@ internal class ValueFormat(bool? isJson)
     /// <summary>False if a value has a member that this build drops when it converts the value.</summary>
     public virtual bool KeepsAllOf(ReadOnlyMemory<byte> stored) => true;
 
-    /// <summary>True if a readable value certainly has a member that its JSON lacks, because the class lacks that member.</summary>
+    /// <summary>True if a readable binary value has a member that the class lacks, and that a save would keep. Its JSON lacks that member.</summary>
     public virtual bool HasHiddenMember(ReadOnlyMemory<byte> stored) => false;
 
     /// <returns>Empty JSON if the value has none. Exact, if each release with an import turns it into the same bytes.</returns>
@@ -130,13 +132,16 @@ internal class ValueFormat(bool? isJson)
 }
 
 /// <summary>The format of values whose type and serializer this silo has.</summary>
-internal sealed class ValueFormat<T>(ProviderValues values, bool? isJson, IServiceProvider services) : ValueFormat(isJson)
+/// <param name="state">Finds the members that were removed on purpose; null if they are unknown.</param>
+internal sealed class ValueFormat<T>(ProviderValues values, bool? isJson, IServiceProvider services, KeptState? state = null) : ValueFormat(isJson)
 {
     private readonly SerializerSessionPool _sessions = services.GetRequiredService<SerializerSessionPool>();
 
     public override bool KnowsType => true;
 
     private bool IsOrleans => values.IsOrleansBinary;
+
+    private BinaryRecords Records => field ??= new(services.GetRequiredService<RenamedTypes>().Members, _sessions);
 
     private Misreadings Misreadings => field ??= new((json, stop) => RewriteAsync(json, withoutDefaults: false, stop));
 
@@ -152,7 +157,7 @@ internal sealed class ValueFormat<T>(ProviderValues values, bool? isJson, IServi
         var shown = Convert(stored, JsonView.Public);
         if (shown is { IsWhole: false, Json.IsEmpty: false } && Convert(stored, JsonView.Stored) is { IsWhole: true } whole)
             shown = whole;
-        return (shown.Json, shown.IsWhole ? Fidelity.Equal : Fidelity.Partial);
+        return (shown.Json, shown.IsWhole && !HasHiddenMember(stored) ? Fidelity.Equal : Fidelity.Partial);
     }
 
     public override ReadOnlyMemory<byte>[]? ShowAlike(params ReadOnlyMemory<byte>[] stored)
@@ -187,7 +192,19 @@ internal sealed class ValueFormat<T>(ProviderValues values, bool? isJson, IServi
         }
     }
 
-    public override bool HasHiddenMember(ReadOnlyMemory<byte> stored) => IsOrleans && !KeepsAllOf(stored) && !Show(stored).Json.IsEmpty;
+    public override bool HasHiddenMember(ReadOnlyMemory<byte> stored)
+    {
+        try
+        {
+            return IsOrleans && state is { } known && Records.MayHaveUnknown(typeof(T), stored.Span) && !KeepsAllOf(stored)
+                && KeptMembers.Find(Records, stored, values.ReadBinary<T>(stored), services.GetRequiredService<IKeptRules>().Find(known)) is not null;
+        }
+        catch (Exception error) when (error is not OutOfMemoryException)
+        {
+            // An edit may repair an unreadable value.
+            return false;
+        }
+    }
 
     public override (ReadOnlyMemory<byte> Json, bool IsExact) ToJson(ReadOnlyMemory<byte> stored) =>
         IsJson == true ? base.ToJson(stored) : Convert(stored, JsonView.Former);

@@ -68,6 +68,67 @@ public sealed class KindChangeTests
         }
     }
 
+    [Fact]
+    public async Task A_kept_member_is_not_dropped_by_an_import_into_another_kind()
+    {
+        await using var silo = new DataSilo(shards: 0);
+        var line = await ExportAfterAsync(silo, typeof(Levelled));
+        await RestartAsync(silo, typeof(Ordinary), "grain/bonus/bonus@1");
+        string[] import = ["import", silo.Save(line.ToJsonString()), "--map", "states/default=storage/plain"];
+
+        await silo.FailAsync(2, "--unchecked", import);
+        await silo.SucceedAsync([.. import, "--unchecked"]);
+
+        Assert.Equal("9 gold", await silo.Grains.GetGrain<IBonusGrain>("kept").Read());
+    }
+
+    [Fact]
+    public async Task A_kept_member_is_not_dropped_by_an_edit_that_is_put_through_the_build_with_that_member()
+    {
+        await using var silo = new DataSilo(shards: 0);
+        var line = await ExportAfterAsync(silo, typeof(Levelled));
+        await RestartAsync(silo, typeof(Levelled));
+        var grain = silo.Grains.GetGrain<IBonusGrain>("kept");
+        await silo.SucceedAsync("import", silo.Save(line.ToJsonString()), "--overwrite");
+        line["value"]!["Points"] = 10;
+        string[] import = ["import", silo.Save(line.ToJsonString()), "--overwrite"];
+
+        await silo.FailAsync(2, "an edit would lose", import);
+
+        Assert.Equal("9 level 3", await grain.Read());
+        await silo.SucceedAsync([.. import, "--unchecked"]);
+        Assert.Equal("10 level 0", await grain.Read());
+    }
+
+    [Fact]
+    public async Task A_member_that_was_removed_on_purpose_refuses_no_edit()
+    {
+        await using var silo = new DataSilo(shards: 0);
+        var line = await ExportAfterAsync(silo, typeof(Retiring), first: typeof(Levelled));
+        line["value"]!["Points"] = 10;
+
+        await silo.SucceedAsync("state", "put", silo.Save(line.ToJsonString()));
+
+        Assert.Equal("10 gold", await silo.Grains.GetGrain<IBonusGrain>("kept").Read());
+    }
+
+    /// <summary>Returns the line that a build without the member <c>Level</c> exports for a state that has it.</summary>
+    private static async Task<JsonNode> ExportAfterAsync(DataSilo silo, Type writer, Type? first = null)
+    {
+        silo.More = Deploy(first ?? typeof(Everywhere));
+        await silo.StartAsync();
+        await RestartAsync(silo, writer);
+        await silo.Grains.GetGrain<IBonusGrain>("kept").Set(9);
+        await RestartAsync(silo, typeof(Everywhere));
+        return Assert.Single(await silo.LinesAsync("kept"));
+    }
+
+    private static Task RestartAsync(DataSilo silo, Type grainClass, params string[] changes)
+    {
+        silo.More = Deploy(grainClass, changes);
+        return silo.RestartAsync();
+    }
+
     private static Action<ISiloBuilder> Deploy(Type grainClass, params string[] changes) => silo => silo.Services
         .Configure<GrainTypeOptions>(types => types.Classes.Add(grainClass))
         .Configure<RaftReplicationOptions>(options => options.CatalogChanges = changes);
@@ -86,7 +147,27 @@ public sealed class KindChangeTests
         public override string ToString() => $"{Points} {Notes.GetValueOrDefault("tier")}";
     }
 
-    // Both are private, so that a silo has only the one that it adds.
+    [GenerateSerializer, Alias("levelled-bonus")]
+    internal sealed class LevelledBonus
+    {
+        [Id(0)] public int Points { get; set; }
+
+        [Id(1)] public Dictionary<string, string> Notes { get; set; } = [];
+
+        [Id(2)] public int Level { get; set; }
+    }
+
+    [GenerateSerializer, Alias("retiring-bonus")]
+    internal sealed class RetiringBonus
+    {
+        [Id(0)] public int Points { get; set; }
+
+        [Id(1)] public Dictionary<string, string> Notes { get; set; } = [];
+
+        [Id(2), Obsolete("The next build removes it.")] public int Level { get; set; }
+    }
+
+    // All are private, so that a silo has only the one that it adds.
     [GrainType("bonus")]
     private sealed class Ordinary([PersistentState("bonus", "plain")] IPersistentState<Bonus> bonus) : Grain, IBonusGrain
     {
@@ -106,5 +187,21 @@ public sealed class KindChangeTests
             points is { } value ? bonus.OverwriteAsync(Bonus.Of(value)).AsTask() : bonus.ClearAsync().AsTask();
 
         public async Task<string> Read() => $"{await bonus.ReadAsync()}";
+    }
+
+    [Replicated, GrainType("bonus")]
+    private sealed class Levelled([ReplicatedState("bonus")] IReplicatedState<LevelledBonus> bonus) : Grain, IBonusGrain
+    {
+        public Task Set(int? points) => bonus.OverwriteAsync(new() { Points = points ?? 0, Notes = Bonus.Of(0).Notes, Level = 3 }).AsTask();
+
+        public async Task<string> Read() => await bonus.ReadAsync() is var read ? $"{read.Points} level {read.Level}" : "";
+    }
+
+    [Replicated, GrainType("bonus")]
+    private sealed class Retiring([ReplicatedState("bonus")] IReplicatedState<RetiringBonus> bonus) : Grain, IBonusGrain
+    {
+        public Task Set(int? points) => bonus.OverwriteAsync(new() { Points = points ?? 0, Notes = Bonus.Of(0).Notes }).AsTask();
+
+        public Task<string> Read() => throw new NotSupportedException();
     }
 }
