@@ -56,17 +56,20 @@ internal sealed class ExactMark(Func<bool> mayUseNewest) : IValueProvider
     public static void Skip(JsonObjectContract contract) => new ExactMark(static () => false).AddTo(contract, typeof(bool), static _ => false);
 
     /// <summary>Lets the objects of a class write the mark where they need it.</summary>
-    /// <returns>False if only a null in place of an initial object would need it.</returns>
-    public static bool Write(JsonObjectContract contract, JsonProbe probe)
+    public static void Write(JsonObjectContract contract, JsonProbe probe)
     {
         var members = JsonMember.Of(contract).ToList();
         var mark = new ExactMark(probe.MayUseNewest) { _isUnion = contract.CreatedType.UnionValue is not null };
         if (members.Exists(member => IdMembers.Contains(member.Property) || MayKeepInitialItems(member)))
-            return mark.AddTo(contract, typeof(object), isNeeded: null);
+        {
+            mark.AddTo(contract, typeof(object), isNeeded: null);
+            return;
+        }
+
         var nullable = members.FindAll(member => member is { Property.Writable: true, IsParameter: false } && probe.StoresNull(member));
         IValueProvider[] texts = [.. nullable.Where(member => member.Type == typeof(string)).Select(member => member.Property.ValueProvider!)];
-        return nullable.Count > 0 && mark.AddTo(contract, typeof(object), owner => HasNull(texts, owner) || mark.NeedsNewest(owner))
-            && texts.Length > 0;
+        if (nullable.Count > 0)
+            mark.AddTo(contract, typeof(object), owner => HasNull(texts, owner) || mark.NeedsNewest(owner));
     }
 
     /// <summary>Lets a member store null in place of its initial object, although it is not declared nullable. Idempotent.</summary>
@@ -116,10 +119,10 @@ internal sealed class ExactMark(Func<bool> mayUseNewest) : IValueProvider
     }
 
     /// <param name="isNeeded">Null if each object needs the mark.</param>
-    private bool AddTo(JsonObjectContract contract, Type type, Predicate<object>? isNeeded)
+    private void AddTo(JsonObjectContract contract, Type type, Predicate<object>? isNeeded)
     {
         if (contract.Properties.Contains(Name))
-            return false;
+            return;
         contract.Properties.Add(new()
         {
             PropertyName = Name,
@@ -131,6 +134,5 @@ internal sealed class ExactMark(Func<bool> mayUseNewest) : IValueProvider
             Required = Required.Default,
             ShouldSerialize = isNeeded,
         });
-        return true;
     }
 }

@@ -34,6 +34,7 @@ internal sealed class JsonContracts : DefaultContractResolver
     private readonly Form _newest;
     private readonly KnownTypeNames? _typeNames;
     private Tuple<Delegate, IContractResolver?>? _defaults;
+    private StockContracts? _stock;
 
     private JsonContracts(JsonSerializerSettings given, JsonInternals internals, JsonAdvice advice, Func<bool> mayUseNewest)
     {
@@ -128,12 +129,19 @@ internal sealed class JsonContracts : DefaultContractResolver
         return true;
     }
 
-    public override JsonContract ResolveContract(Type type) => (Own ?? _newest.Writing).ResolveContract(type);
+    /// <summary>Prepares these contracts for the target of a migration out. Call it before their first use.</summary>
+    public JsonContracts WithStockContracts()
+    {
+        _stock = new(_shared, _newest.Probe);
+        return this;
+    }
+
+    public override JsonContract ResolveContract(Type type) => (Own ?? _stock?.Enter() ?? (IContractResolver)_newest.Writing).ResolveContract(type);
 
     public JsonReading Read(JsonRecord record)
     {
         var form = record.Form switch { ExactMark.Newest => _newest, ExactMark.Whole => _whole, _ => _former };
-        var contracts = form.Idle.TryDequeue(out var idle) ? idle : new(form.Probe, _shared, _advice, this);
+        var contracts = form.Idle.TryDequeue(out var idle) ? idle : new(form.Probe, _shared, this);
         try
         {
             return Read(record, contracts, form.Probe, MaxRewrites);

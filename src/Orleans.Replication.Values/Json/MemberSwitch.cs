@@ -13,7 +13,6 @@ internal sealed class MemberSwitch : IValueProvider
 {
     private readonly ReadingContracts _contracts;
     private readonly JsonProbe _probe;
-    private readonly JsonAdvice _advice;
     private readonly IValueProvider _value;
     private readonly bool _isWritable;
     private readonly bool _isPlain;
@@ -24,12 +23,11 @@ internal sealed class MemberSwitch : IValueProvider
     /// <summary>True for a collection in a record with an <see cref="ExactMark"/>. It gets only the stored items.</summary>
     private readonly bool _isCleared;
 
-    public MemberSwitch(JsonMember member, ReadingContracts contracts, JsonProbe probe, SharedObjects shared, JsonAdvice advice)
+    public MemberSwitch(JsonMember member, ReadingContracts contracts, JsonProbe probe, SharedObjects shared)
     {
         var property = member.Property;
         _contracts = contracts;
         _probe = probe;
-        _advice = advice;
         _value = property.ValueProvider!;
         _isWritable = property.Writable;
         _isPlain = member.IsPlain;
@@ -182,8 +180,6 @@ internal sealed class MemberSwitch : IValueProvider
     {
         var hasItems = JsonProbe.HasItems(value);
         var isFilled = hasItems && value is IList && Reading.Filled.ContainsKey(value);
-        if (isFilled && !HoldsValue)
-            _advice.ShowsOtherMember(Member);
         if ((isFilled && !CanSet) || (_isIdMember && hasItems && Reading.Filled.ContainsKey(value)))
             return null;
         if (IsComputed(owner, value))

@@ -10,8 +10,7 @@ namespace Orleans.Replication.Serialization.Json;
 /// </summary>
 /// <param name="probe">With <see cref="JsonProbe.StoresAll"/>, these contracts are for records with an <see cref="ExactMark"/>.</param>
 /// <param name="writing">It reviews each class, also in a process that only reads.</param>
-internal sealed class ReadingContracts(JsonProbe probe, SharedObjects shared, JsonAdvice advice, JsonContracts writing)
-    : MarkedContracts
+internal sealed class ReadingContracts(JsonProbe probe, SharedObjects shared, JsonContracts writing) : MarkedContracts
 {
     private readonly Dictionary<Type, MemberSwitch[]> _switches = [];
     private JsonReading? _current;
@@ -60,7 +59,7 @@ internal sealed class ReadingContracts(JsonProbe probe, SharedObjects shared, Js
             ExactMark.Accept(contract);
         var switches = Nullable.GetUnderlyingType(objectType) is { } bare
             ? ShareSwitches(contract, bare)
-            : [.. JsonMember.Of(contract).Select(member => new MemberSwitch(member, this, probe, shared, advice))];
+            : [.. JsonMember.Of(contract).Select(member => new MemberSwitch(member, this, probe, shared))];
         _switches[objectType] = switches;
         foreach (var property in contract.Properties)
         {

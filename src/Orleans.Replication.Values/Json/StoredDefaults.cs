@@ -1,5 +1,4 @@
 using System.Collections;
-using System.Collections.Concurrent;
 using Newtonsoft.Json;
 using Newtonsoft.Json.Serialization;
 using Orleans.Replication.Serialization.Classes;
@@ -20,9 +19,6 @@ internal sealed class StoredDefaults(JsonProbe probe, SharedObjects shared, Json
     /// <summary>Initial objects can contain each other, or be created by a getter without an end.</summary>
     private const int MaxDepth = 4;
 
-    /// <summary>The members whose default is stored only because of their type. It grows only with the classes of the program.</summary>
-    private readonly ConcurrentDictionary<JsonProperty, bool> _simple = [];
-
     /// <param name="contractOf">Returns a contract for writes, which may not be marked yet.</param>
     public void Mark(Type type, Func<Type, JsonContract> contractOf)
     {
@@ -32,7 +28,7 @@ internal sealed class StoredDefaults(JsonProbe probe, SharedObjects shared, Json
         var twin = blank is null ? null : probe.CreateBlank(contract);
         Mark(contract, new(blank, twin, shared.Root, Depth: 0), contractOf);
         foreach (var member in JsonMember.Of(contract))
-            advice.ReviewMoveOut(member);
+            advice.ReviewStack(member);
         if (probe.StoresAllOf(contract))
             StoreSimple(contract);
     }
@@ -50,24 +46,9 @@ internal sealed class StoredDefaults(JsonProbe probe, SharedObjects shared, Json
     {
         foreach (var member in JsonMember.Of(contract))
         {
-            if (!(member.Property.Writable || member.IsParameter) || !member.HasSimpleType || !probe.StoresDefault(member))
-                continue;
-            if ((member.Property.DefaultValueHandling ?? probe.Given.DefaultValueHandling) != DefaultValueHandling.Include)
-                _simple[member.Property] = true;
-            member.IncludeDefaults(probe.Given, withNull: true);
+            if ((member.Property.Writable || member.IsParameter) && member.HasSimpleType && probe.StoresDefault(member))
+                member.IncludeDefaults(probe.Given, withNull: true);
         }
-    }
-
-    /// <summary>Most texts that are not declared nullable are never null. So the warning waits for one that is.</summary>
-    private void WarnAtNull(JsonMember text)
-    {
-        var isWanted = text.Property.ShouldSerialize;
-        text.Property.ShouldSerialize = owner =>
-        {
-            if (text.ValueIn(owner) is null)
-                advice.NeedsDefaults(text);
-            return isWanted?.Invoke(owner) != false;
-        };
     }
 
     private void Mark(JsonObjectContract contract, Blanks blanks, Func<Type, JsonContract> contractOf)
@@ -98,8 +79,6 @@ internal sealed class StoredDefaults(JsonProbe probe, SharedObjects shared, Json
     private void MarkInitial(JsonMember member, Blanks blanks, Func<Type, JsonContract> contractOf)
     {
         var initial = member.ValueIn(blanks.First);
-        if (advice.IsMovingOut && initial is string && member is { Property.Writable: true, Declared.MayBeNull: false } && probe.StoresNull(member))
-            WarnAtNull(member);
         if (member.Property.Writable && HidesDefault(member, initial) && !TryStore(member) && initial is not IEnumerable)
             advice.LosesDefault(member);
         var creation = member.Property.ObjectCreationHandling ?? probe.Given.ObjectCreationHandling;
@@ -107,7 +86,6 @@ internal sealed class StoredDefaults(JsonProbe probe, SharedObjects shared, Json
             return;
         var inner = initial is null or ValueType ? null : FindClass(contractOf(initial.GetType()));
         var isShared = IsShared(member, initial, blanks);
-        advice.ReviewInitial(member, initial, inner, isShared, isCleared: member.HoldsCollection && probe.StoresAllOf(member.Owner));
         if (inner is not null && isShared && !probe.CanCreate(inner.CreatedType))
             advice.CannotCreate(member);
         if (inner is not null && !isShared && blanks.Depth < MaxDepth)
@@ -132,8 +110,6 @@ internal sealed class StoredDefaults(JsonProbe probe, SharedObjects shared, Json
         var isStored = (property.DefaultValueHandling ?? probe.Given.DefaultValueHandling) == DefaultValueHandling.Include;
         if (isOwnStruct && !isStored)
             TryDefaultWhenWritten(member, hasBlank: !JsonMember.UsesParameters(member.Owner));
-        if (!isStored || _simple.ContainsKey(property) || (member.Declared.MayBeNull && member.SkipsNull(probe.Given)))
-            advice.NeedsDefaults(member);
         member.IncludeDefaults(probe.Given);
         return true;
     }

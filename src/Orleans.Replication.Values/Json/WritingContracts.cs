@@ -41,8 +41,8 @@ internal sealed class WritingContracts(
         // Only the object of a writable member gets an "$id", and so keeps its identity.
         foreach (var member in JsonMember.Of(contract))
             member.Property.Writable = probe.CanSet(member);
-        if (storesAll && ExactMark.Write(contract, probe))
-            advice.ReviewMark(contract, probe.Given);
+        if (storesAll)
+            ExactMark.Write(contract, probe);
         foreach (var member in probe.StoresAll ? JsonMember.Of(contract) : [])
             StackOrder.Review(member, probe);
         return contract;

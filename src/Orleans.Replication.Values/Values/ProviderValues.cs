@@ -98,7 +98,9 @@ internal sealed class ProviderValues(
     }
 
     /// <summary>Returns the first member by which the application could tell a copy from its value; null if there is none.</summary>
-    public ValueDifference? Compare(object? value, object? copy) => ReadBack.RoundTrips?.Compare(value, copy);
+    /// <param name="adapt">Returns the rules for a copy that another reader has made, from those of this provider.</param>
+    public ValueDifference? Compare(object? value, object? copy, Func<ComparisonRules, ComparisonRules> adapt) =>
+        ReadBack.RoundTrips is { } check ? new ValueComparison(adapt(check.Format), new()).Find(value, copy) : null;
 
     /// <summary>Only serializes a value, to measure or compare it. The bytes are not checked, so do not store them.</summary>
     public ReadOnlyMemory<byte> BytesOf<T>(T value) => _codec.Serialize(value);

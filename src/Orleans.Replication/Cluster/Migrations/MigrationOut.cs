@@ -5,6 +5,9 @@ using Orleans.Replication.Groups;
 
 namespace Orleans.Replication.Cluster.Migrations;
 
+/// <summary>The target has a row, but the application would read another value from it. The message never has a value.</summary>
+internal sealed class MisreadException(string message) : NotSupportedException(message);
+
 /// <summary>A move to another store. Each write also goes to that store, so all stays equal after a pass has found it equal.</summary>
 /// <param name="provider">The provider's name in the catalog.</param>
 /// <typeparam name="TKey">Names a state or a reminder.</typeparam>
@@ -33,6 +36,7 @@ internal abstract class MigrationOut<TKey>(IServiceProvider services, string pro
     protected MigrationMark MoveIn => field ??= MigrationMark.In(Routes, provider);
 
     /// <summary>Makes the target follow a write. Until all was equal once, a failure only delays the move.</summary>
+    /// <remarks>A write that the target would misread succeeds, because both stores have it. But the move is no longer complete.</remarks>
     /// <exception cref="ReplicationOutcomeUnknownException">The application may switch to the target, which lacks the write.</exception>
     protected async Task FollowAsync(Func<Task> copy, CancellationToken cancellationToken)
     {
@@ -42,7 +46,7 @@ internal abstract class MigrationOut<TKey>(IServiceProvider services, string pro
         }
         catch (Exception error) when (error is not OutOfMemoryException)
         {
-            if (!await TryReportMissAsync(cancellationToken).ConfigureAwait(false))
+            if (!await TryReportMissAsync(isStored: error is MisreadException, cancellationToken).ConfigureAwait(false))
                 throw new ReplicationOutcomeUnknownException(
                     $"The write is stored here, but not by the target of '{Mark.Name}': {error.Message}", error);
         }
@@ -151,15 +155,16 @@ internal abstract class MigrationOut<TKey>(IServiceProvider services, string pro
         });
     }
 
+    /// <param name="isStored">True if the target has the write. An earlier report of "all is equal" then only has to end.</param>
     /// <returns>True if no report of "all is equal" has been given, or can be given, without this write.</returns>
-    protected async Task<bool> TryReportMissAsync(CancellationToken cancellationToken)
+    protected async Task<bool> TryReportMissAsync(bool isStored, CancellationToken cancellationToken)
     {
         try
         {
             var progress = await MigrationTable
                 .ChangeAsync(Routes, Mark.Name, progress => (progress.Missed, progress.IsEqual) = (true, false), cancellationToken)
                 .ConfigureAwait(false);
-            return !progress.WasEqual;
+            return isStored || !progress.WasEqual;
         }
         catch (ReplicationException)
         {

@@ -6,7 +6,7 @@ namespace Orleans.Replication.Cluster.Migrations;
 internal sealed class MigrationPass
 {
     private const int MaxExamples = 10;
-    private const int MaxExampleCharacters = 500;
+    private const int MaxExampleCharacters = 700;
 
     private readonly Lock _lock = new();
     private readonly List<string> _late = [];

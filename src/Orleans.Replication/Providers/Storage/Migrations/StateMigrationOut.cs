@@ -4,6 +4,8 @@ using Orleans.Configuration;
 using Orleans.Replication.Cluster.Migrations;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Serialization.Json;
+using Orleans.Replication.Serialization.RoundTrips;
 using Orleans.Replication.Serialization.Values;
 using Orleans.Runtime;
 using Orleans.Storage;
@@ -56,12 +58,12 @@ internal sealed class StateMigrationOut(IServiceProvider services, StateMigratio
                 + "has that row, use another key or state name. If it is a leftover, delete it there. Nothing was written.");
         }
 
-        await TryReportMissAsync(cancellationToken).ConfigureAwait(false);
+        await TryReportMissAsync(isStored: false, cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>Runs when a state may have arrived without that check. The move then needs another comparison.</summary>
     public Task DoubtKeysAsync(CancellationToken cancellationToken) =>
-        SharedRows.AreCommonIn(Target) ? TryReportMissAsync(cancellationToken) : Task.CompletedTask;
+        SharedRows.AreCommonIn(Target) ? TryReportMissAsync(isStored: false, cancellationToken) : Task.CompletedTask;
 
     /// <summary>Makes the target follow a write or a clear.</summary>
     public Task FollowAsync<T>(StateId state, bool isNew, CancellationToken cancellationToken) =>
@@ -218,6 +220,7 @@ internal sealed class StateMigrationOut(IServiceProvider services, StateMigratio
     private abstract class Copier
     {
         /// <returns>Null if the target is equal now. Otherwise the etag of the state in this cluster.</returns>
+        /// <exception cref="MisreadException">The target has the state, but the application would read another value there.</exception>
         public abstract Task<string?> RunAsync(StateMigrationOut move, TypedState typed, bool mayWrite, CancellationToken cancellationToken);
     }
 
@@ -236,23 +239,48 @@ internal sealed class StateMigrationOut(IServiceProvider services, StateMigratio
                     await move.DoubtKeysAsync(cancellationToken).ConfigureAwait(false);
                 var ours = await ReadAsync(move.Own, state, cancellationToken).ConfigureAwait(false);
                 var (original, copy) = (Bytes(ours), Bytes(theirs));
-                if (ours.RecordExists == theirs.RecordExists && original.Span.SequenceEqual(copy.Span))
-                    return null;
-                if (!mayWrite)
+                var isEqual = ours.RecordExists == theirs.RecordExists && original.Span.SequenceEqual(copy.Span);
+                if (!isEqual && !mayWrite)
                 {
                     var again = await ReadAsync(move.Own, state, cancellationToken).ConfigureAwait(false);
-                    return again.ETag == ours.ETag && StateEquality.IsSame(original, copy, Bytes(again)) ? null : ours.ETag ?? "";
+                    if (again.ETag != ours.ETag || !StateEquality.IsSame(original, copy, Bytes(again)))
+                        return ours.ETag ?? "";
                 }
 
                 // A write meanwhile may have found the target equal to its own value, and has left it alone.
-                if (await TryWriteAsync(move.Target, state, ours, theirs, cancellationToken).ConfigureAwait(false)
-                    && (await ReadAsync(move.Own, state, cancellationToken).ConfigureAwait(false)).ETag == ours.ETag)
-                    return null;
+                if (!isEqual && mayWrite && (!await TryWriteAsync(move.Target, state, ours, theirs, cancellationToken).ConfigureAwait(false)
+                    || (await ReadAsync(move.Own, state, cancellationToken).ConfigureAwait(false)).ETag != ours.ETag))
+                    continue;
+                if (ours.RecordExists && move.Target is not RaftGrainStorage)
+                    await RequireSameReadingAsync(move, state, ours, theirs, mayWrite, cancellationToken).ConfigureAwait(false);
+                return null;
             }
 
             throw new IOException($"The {state} has changed during each of {MaxCopies} attempts to copy it.");
 
             ReadOnlyMemory<byte> Bytes(GrainState<T> read) => read.RecordExists ? move._values.BytesOf(read.State) : default;
+        }
+
+        /// <summary>Reads the target as the application will after the switch.</summary>
+        /// <param name="theirs">What the target was given, or what it has returned with the contracts of this provider.</param>
+        private static async Task RequireSameReadingAsync(
+            StateMigrationOut move, StateId state, GrainState<T> ours, GrainState<T> theirs, bool mayWrite, CancellationToken cancellationToken)
+        {
+            var later = new GrainState<T>();
+            var (isStock, fault) = await StockContracts.TryAsync(() => move.Target.ReadStateAsync(state.Name, state.Grain, later, cancellationToken))
+                .ConfigureAwait(false);
+
+            // A row that has changed meanwhile is checked by its writer, or by the next comparison.
+            if (fault is null && (!later.RecordExists || (!mayWrite && later.ETag != theirs.ETag) || Compare(theirs, later, isStrict: true) is null))
+                return;
+            var again = await ReadAsync(move.Own, state, cancellationToken).ConfigureAwait(false);
+
+            // If two readings here differ too, a callback or an initializer uses the clock.
+            if (again.ETag == ours.ETag && (fault ?? Compare(theirs, later, isStrict: Compare(ours, again, isStrict: true) is null)) is { } found)
+                throw new MisreadException($"The target would misread it after the switch. {found}");
+
+            ValueDifference? Compare(GrainState<T> value, GrainState<T> copy, bool isStrict) =>
+                move._values.Compare(value.State, copy.State, own => new TargetRules(own, isStock, isStrict));
         }
 
         /// <remarks>A copy can run in a call of the grain. A fence would then invalidate the grain's etag.</remarks>

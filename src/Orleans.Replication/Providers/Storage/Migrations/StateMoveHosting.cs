@@ -18,7 +18,7 @@ public static partial class RaftReplicationExtensions
 {
     /// <summary>
     /// Copies all states of a Raft storage provider to any other provider while the application runs. Each write also goes to that
-    /// provider. <see cref="Replication.IStoreMoves"/> reports when all is equal.
+    /// provider. <see cref="Replication.IStoreMoves"/> reports when all is equal, and when Orleans' own reader gets each value back.
     /// </summary>
     /// <param name="builder">The silo.</param>
     /// <param name="name">The name of the Raft provider, for example "Default".</param>
@@ -39,12 +39,12 @@ public static partial class RaftReplicationExtensions
                     $"The states of '{name}' cannot move to '{target}'. Name another storage provider of this silo."));
         StartCheck.AddTo(builder.Services, parts => SystemStates.Require(parts, $"The move of states out of '{name}'"));
 
-        // The target must keep what this provider keeps. Otherwise, their states would never be equal.
+        // The target must store all that this provider keeps. A class that is corrected for Orleans' reader then finds its values there.
         builder.Services.Replace(ServiceDescriptor.Singleton(
             services => new JsonAdvice(services.GetRequiredService<ILoggerFactory>()) { IsMovingOut = true }));
         builder.Services.AddOptions<OrleansJsonSerializerOptions>().PostConfigure<InternalParts, JsonAdvice, IServiceProvider>(
             (json, parts, advice, all) => json.JsonSerializerSettings.ContractResolver ??=
-                JsonContracts.Create(json.JsonSerializerSettings, parts, advice, KnownVersion.ForJson(all)));
+                JsonContracts.Create(json.JsonSerializerSettings, parts, advice, KnownVersion.ForJson(all))?.WithStockContracts());
         return builder;
     }
 }

@@ -171,17 +171,17 @@ public sealed class JsonFormsTests : IDisposable
     public void Only_a_member_is_a_mark(string json, bool isMarked) => Assert.Equal(isMarked, ExactMark.IsIn(Encoding.UTF8.GetBytes(json)));
 
     [Fact]
-    public void A_migration_out_names_what_the_reader_of_Orleans_would_lose()
+    public void A_migration_out_warns_only_of_what_the_writer_of_Orleans_would_lose()
     {
         var moving = Create(new(_loggers) { IsMovingOut = true });
 
-        object[] values = [Account.Used(), Member.Restricted(), new Editor(), new LaterChoices { Plan = null! }, new Choices()];
+        object[] values = [Account.Used(), Member.Restricted(), new Editor(), new LaterChoices { Plan = null! }, new JsonCorrectionTests.Prices()];
         Array.ForEach(values, value => moving.Serialize(value));
 
         Assert.All(
-            "Account._cents Account.Key Account.Points Member.Rights Editor.Undo LaterChoices.Plan LaterChoices.Notify".Split(' '),
+            "Editor.Undo Prices.All".Split(' '),
             name => Assert.NotEmpty(_log.Of(LogLevel.Warning, $"{name} can be misread after the migration out")));
-        Assert.Empty(_log.Of(LogLevel.Warning, "+Choices."));
+        Assert.Empty(_log.Of(LogLevel.Warning, "Choices."));
     }
 
     [Fact]
