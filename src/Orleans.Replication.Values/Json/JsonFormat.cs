@@ -90,6 +90,8 @@ internal sealed class JsonFormat : StoredFormat
         return base.IsConverted(type) || (type.IsValueType && base.IsConverted(NullableOf(type)));
     }
 
+    protected override bool LooksStored(MemberInfo member) => member.IsDefined(typeof(IdAttribute));
+
     /// <summary>The application decides with an attribute, or by leaving a member out in its resolver.</summary>
     protected override IEnumerable<MemberInfo> LeftOutOf(Type type)
     {

@@ -11,9 +11,16 @@ internal static class Comparers
     /// <summary>By the interface of a comparer. It grows only with the types of the program.</summary>
     private static readonly ConcurrentDictionary<Type, object?> Defaults = [];
 
+    /// <summary>By the collection within a view. It grows only with the types of the program.</summary>
+    private static readonly ConcurrentDictionary<Type, PropertyInfo?> Properties = [];
+
+    /// <summary>Returns the property with the comparer. For a read-only view, that is the protected one with its collection.</summary>
     /// <returns>Null for a collection without a comparer.</returns>
-    public static PropertyInfo? PropertyOf(Type collection) => collection.Levels.FirstOrDefault(level => level.IsRuntimeCollection)?.GetProperties()
-        .FirstOrDefault(one => one.Name is nameof(HashSet<>.Comparer) or nameof(ImmutableHashSet<>.KeyComparer));
+    public static PropertyInfo? PropertyOf(Type collection) => collection.Levels.FirstOrDefault(level => level.IsRuntimeCollection)
+        ?.GetProperties(BindingFlags.Instance | BindingFlags.Public | BindingFlags.NonPublic)
+        .FirstOrDefault(one => one.GetMethod is { IsFamily: true }
+            ? one.Name is "Dictionary" or "Set" && one.PropertyType.IsGenericType
+            : one.Name is nameof(HashSet<>.Comparer) or nameof(ImmutableHashSet<>.KeyComparer));
 
     public static bool Sorts(Type collection) => PropertyOf(collection)?.PropertyType.Definition == typeof(IComparer<>);
 
@@ -22,6 +29,8 @@ internal static class Comparers
     {
         if (property?.GetValue(collection) is not { } comparer || ReferenceEquals(comparer, StringComparer.Ordinal))
             return null;
+        if (property.GetMethod!.IsFamily)
+            return In(comparer, Properties.GetOrAdd(comparer.GetType(), PropertyOf));
         return ReferenceEquals(comparer, Defaults.GetOrAdd(property.PropertyType, FindDefault)) ? null : comparer;
     }
 

@@ -35,11 +35,15 @@ internal sealed record ComparedType(Type Type, ComparisonMode Mode, MemberInfo[]
     /// <summary>True for a collection of .NET, for a subclass, and for a class that is stored as its items.</summary>
     public bool HasItems { get; init; } = Type.HasItems;
 
-    /// <summary>The property with the comparer of a collection of .NET; null if it has none.</summary>
+    /// <summary>The property that leads to the comparer of a collection of .NET; null if it has none.</summary>
     public PropertyInfo? Comparer { get; } = Type.HasItems ? Comparers.PropertyOf(Type) : null;
 
     /// <summary>True for a set or a dictionary that does not sort its items.</summary>
     public bool IsUnordered { get; } = Type.IsUnordered && !Comparers.Sorts(Type);
+
+    public bool IsSorted { get; } = Comparers.Sorts(Type);
+
+    public bool IsStack { get; } = Type.Levels.Any(level => level.IsRuntimeCollection && level.Name.EndsWith("Stack`1", StringComparison.Ordinal));
 
     /// <summary>True for a tuple, a union, and other types whose fields only hold the application's values.</summary>
     public bool IsHolder { get; init; }
@@ -52,7 +56,7 @@ internal sealed record ComparedType(Type Type, ComparisonMode Mode, MemberInfo[]
     /// <summary>Gives the initial values of the members; null if these are unknown.</summary>
     public ClassModel? Model { get; init; }
 
-    /// <summary>The automatic properties among the <see cref="Members"/> that no reader can set.</summary>
+    /// <summary>The properties and the public fields among the <see cref="Members"/> that no reader can set.</summary>
     public MemberInfo[] Unsettable { get; init; } = [];
 
     public UnstoredField[] Unstored { get; init; } = [];

@@ -38,7 +38,7 @@ internal static class PublicGetters
            select property,
     ];
 
-    private static bool IsPublicGetter(MemberInfo member) =>
+    public static bool IsPublicGetter(MemberInfo member) =>
         (member is FieldInfo { IsPublic: true } || (member is PropertyInfo { GetMethod.IsPublic: true } one && one.GetIndexParameters() is []))
         && member.ValueType is { IsByRefLike: false, IsPointer: false };
 

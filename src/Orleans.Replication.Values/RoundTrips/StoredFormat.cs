@@ -54,7 +54,8 @@ internal abstract class StoredFormat(TypeModels models) : ComparisonRules
     protected virtual bool IsConverted(Type type) => models.ConversionOf(type) == Conversion.Custom;
 
     /// <summary>True for a declared member that the application expects back, even if the serializer does not write it.</summary>
-    protected virtual bool LooksStored(MemberInfo member) => member.IsDefined(typeof(IdAttribute));
+    /// <remarks>A serializer that ignores [Id] does not store a private member. That is a loss only if a getter shows it.</remarks>
+    protected virtual bool LooksStored(MemberInfo member) => member.IsDefined(typeof(IdAttribute)) && PublicGetters.IsPublicGetter(member);
 
     /// <summary>Returns further members of which the application decides whether they come back.</summary>
     protected virtual IEnumerable<MemberInfo> LeftOutOf(Type type) => [];
@@ -94,8 +95,9 @@ internal abstract class StoredFormat(TypeModels models) : ComparisonRules
         from field in model.Type.OwnLevels.SelectMany(level => level.OwnMembers).OfType<FieldInfo>()
         where !field.FieldType.IsAssignableTo(typeof(Delegate)) && !compared.Exists(member => member.IsAutomatic && member.OwnField == field)
 
-        // The items are compared, whatever holds them.
-        where model is not CollectionModel || field.FieldType == typeof(string) || !field.FieldType.IsAssignableTo(typeof(IEnumerable))
+        // The items are compared, whatever holds them. In a subclass of a collection of .NET, that is the base class.
+        where model is not CollectionModel || model.Type.HasItems || field.FieldType == typeof(string)
+            || !field.FieldType.IsAssignableTo(typeof(IEnumerable)) || field.Name.EndsWith(">k__BackingField", StringComparison.Ordinal)
         select field;
 
     private ComparedType DescribeClass(TypeModel model)
@@ -109,8 +111,8 @@ internal abstract class StoredFormat(TypeModels models) : ComparisonRules
         var declared = type.OwnLevels.SelectMany(level => level.OwnMembers).Where(one => one is FieldInfo or PropertyInfo { CanRead: true }).ToList();
         var expected = stored.Union(declared.Where(LooksStored)).ToList();
         var decided = written.Where(one => one.IsConditional || one.Conversion == Conversion.Custom || one.InnerConversion == Conversion.Custom);
-        var exempt = declared.Union(stored).Where(member => member.IsTransient).Union(decided.Select(one => one.Declared!)).Union(LeftOutOf(type))
-            .ToList();
+        var exempt = declared.Union(stored).Where(member => member.IsTransient).Union(decided.Select(one => one.Declared!))
+            .Where(member => !ShowsUnstoredId(member)).Union(LeftOutOf(type)).ToList();
         var compared = expected.Except(exempt).ToList();
         var fields = OtherFieldsOf(model, compared).ToLookup(field => exempt.Exists(member => IsFieldOf(member, field)));
         return new(type, ComparisonMode.Parts, [.. compared])
@@ -119,7 +121,7 @@ internal abstract class StoredFormat(TypeModels models) : ComparisonRules
             HasCode = model.HasCallbacks || expected.Exists(member =>
                 member.HasSetterWithCode && (member.Has<IdAttribute>() || (stored.Contains(member) && !member.IsTransient))),
             Model = model as ClassModel,
-            Unsettable = [.. compared.Where(member => member is PropertyInfo { IsAutomatic: true } && !IsRead(member))],
+            Unsettable = [.. compared.Where(member => member is PropertyInfo or FieldInfo { IsPublic: true } && !IsRead(member))],
             Unstored = [.. fields[false].Select(field => new UnstoredField(field, PublicGetters.ReadersOf(field, type, compared)))],
             Exempt = [.. fields[true]],
             Getters = fields.Contains(false) ? PublicGetters.Of(type, except: [.. compared, .. exempt]) : [],
@@ -127,6 +129,10 @@ internal abstract class StoredFormat(TypeModels models) : ComparisonRules
 
         bool IsRead(MemberInfo member) => (model as ClassModel)?.IsIncomplete == true
             || Array.Exists(all, one => one.IsRead && MemberNames.AreSame(one.Declared!.Name, member.Name));
+
+        // An application marks the getter of a field with an [Id] so that the value is not stored twice. That gives nothing up.
+        bool ShowsUnstoredId(MemberInfo member) => member.MayCompute
+            && declared.Except(expected).OfType<FieldInfo>().Any(field => field.Has<IdAttribute>() && !field.IsTransient && IsFieldOf(member, field));
 
         static bool IsFieldOf(MemberInfo member, FieldInfo field) =>
             member == field || (member is PropertyInfo && MemberNames.AreSame(field.Name, member.Name));

@@ -1,3 +1,4 @@
+using System.Collections;
 using System.Diagnostics.CodeAnalysis;
 using System.Reflection;
 using System.Runtime.CompilerServices;
@@ -18,15 +19,6 @@ internal sealed partial class ValueComparison
     [UnsafeAccessor(UnsafeAccessorKind.Method, Name = nameof(MemberwiseClone))]
     private static extern object ShallowCopyOf(object value);
 
-    /// <summary>Getters run on a clone, so that one such as <c>++_next</c> does not change the application's object.</summary>
-    [SuppressMessage("Usage", "CA1816", Justification = "The clone does not own the resources in its fields.")]
-    private static object CloneOf(object value)
-    {
-        var clone = ShallowCopyOf(value);
-        GC.SuppressFinalize(clone);
-        return clone;
-    }
-
     private static bool TryRead(PublicGetter getter, object owner, out object? value)
     {
         try
@@ -46,6 +38,33 @@ internal sealed partial class ValueComparison
         pair.Type.Members.Contains(reader) && TryGet(reader, pair.Value, out var value) && TryGet(reader, pair.Copy, out var copy)
         && !Equals(value, copy));
 
+    /// <summary>Getters run on a clone, so that one such as <c>++_next</c> does not change the application's object.</summary>
+    [SuppressMessage("Usage", "CA1816", Justification = "The clone does not own the resources in its fields.")]
+    private object CloneOf(object value, ComparedType type)
+    {
+        var clone = ShallowCopyOf(value);
+        GC.SuppressFinalize(clone);
+        foreach (var field in type.Unstored.Select(one => one.Field).Concat(type.Exempt))
+            field.SetValue(clone, Unshared(field.GetValue(value)));
+        return clone;
+    }
+
+    /// <summary>
+    /// Copies a collection that a getter may fill as its cache. If the clone shared it, the original would get the items without
+    /// the flag that says so, and would add them again. A large one is filled already.
+    /// </summary>
+    private object? Unshared(object? value)
+    {
+        if (value?.GetType() is not { IsArray: false } type || !type.Is(TypeTraits.Exchangeable) || type.Is(TypeTraits.ReadOnly))
+            return value;
+        var count = ((IEnumerable)value).Cast<object>().Take(WorkLimit.MaxItems).Count();
+        if (count == WorkLimit.MaxItems || (count > 0 && _limit?.TrySpend(count) == false))
+            return value;
+        return _rules.Of(type).Comparer is { } comparer
+            ? type.GetConstructor([type, comparer.PropertyType])?.Invoke([value, comparer.GetValue(value)]) ?? value
+            : type.GetConstructor([type])?.Invoke([value]) ?? value;
+    }
+
     private ValueDifference? FindHidden()
     {
         foreach (var pair in _hiding ?? [])
@@ -58,7 +77,7 @@ internal sealed partial class ValueComparison
     }
 
     private ValueDifference? CompareLibraryObjects(Pair pair) =>
-        pair.Value.Equals(pair.Copy) || FindSign(pair.Type.Getters, pair.Value, pair.Copy, pair.Value) is null
+        pair.Value.Equals(pair.Copy) || !Array.Exists(pair.Type.Getters, getter => IsSign(getter, pair.Value, pair.Copy, pair.Value))
             ? null
             : ReportValue(pair.Value, pair.Copy, pair.Place);
 
@@ -71,11 +90,7 @@ internal sealed partial class ValueComparison
         if (_rules.SeeksUnstoredFields)
             return HasMoved(pair.Place.Item) ? null : new(lost[0].Field, "");
 
-        // What the application has given up must not be taken for a sign.
-        var copy = CloneOf(pair.Copy);
-        foreach (var field in pair.Type.Exempt)
-            field.SetValue(copy, field.GetValue(pair.Value));
-        if (FindSign(pair.Type.Getters, CloneOf(pair.Value), copy, CloneOf(pair.Value)) is not { Member: var sign })
+        if (FindSign(pair, lost) is not { Member: var sign })
         {
             if (pair.Place.Item is null)
                 (Unshown ??= []).UnionWith(lost.Where(one => one.Readers is []).Select(one => one.Field));
@@ -88,12 +103,29 @@ internal sealed partial class ValueComparison
         return Report(pair.Place with { Member = member }, $"{OtherValue}{shown}. {_rules.RemedyFor(member, cause.GetValue(pair.Value))}");
     }
 
-    /// <summary>Returns a getter that tells two objects apart. One that fails on the original, or differs from itself, is no sign.</summary>
+    /// <summary>Returns a getter that tells an object from its copy because of the lost fields.</summary>
+    private PublicGetter? FindSign(Pair pair, UnstoredField[] lost)
+    {
+        var original = CloneOf(pair.Value, pair.Type);
+        var twin = CloneOf(pair.Value, pair.Type);
+        var copy = CloneOf(pair.Copy, pair.Type);
+        return Array.Find(pair.Type.Getters, getter => IsSign(getter, original, copy, twin) && IsSign(getter, Repaired(), copy, Repaired()));
+
+        // A getter may also differ because of an exempt member, or of a change on purpose. The lost fields then make no difference.
+        object Repaired()
+        {
+            var repaired = CloneOf(pair.Copy, pair.Type);
+            foreach (var (field, _) in lost)
+                field.SetValue(repaired, Unshared(field.GetValue(pair.Value)));
+            return repaired;
+        }
+    }
+
+    /// <summary>True if a getter tells two objects apart. One that fails on the original, or differs from itself, is no sign.</summary>
     /// <param name="twin">The original again.</param>
-    private PublicGetter? FindSign(PublicGetter[] getters, object original, object copy, object twin) => Array.Find(getters, getter =>
-        TryRead(getter, original, out var value)
+    private bool IsSign(PublicGetter getter, object original, object copy, object twin) => TryRead(getter, original, out var value)
         && (!TryRead(getter, copy, out var read) || Differ(_rules, value, read))
-        && TryRead(getter, twin, out var again) && !Differ(_rules, value, again));
+        && TryRead(getter, twin, out var again) && !Differ(_rules, value, again);
 
     /// <summary>False also if the limit ends the comparison.</summary>
     private bool Differ(ComparisonRules rules, object? value, object? copy) => !ReferenceEquals(value, copy)

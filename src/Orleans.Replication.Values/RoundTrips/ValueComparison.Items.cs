@@ -13,6 +13,11 @@ internal sealed partial class ValueComparison
     private const string OtherComparer = "would be read with another comparer. Normalize the keys, as with ToLowerInvariant(), and use "
         + "the default comparer. Or let the member's initializer set the comparer, and fill that collection in place of a new one.";
 
+    /// <summary>The pairs of items that one comparison may try in <see cref="Align"/>, and the largest collection for that.</summary>
+    private const int MaxTrials = 2000, MaxAligned = 32;
+
+    private int _trials;
+
     private int MaxItems => _isLimited && _limit is not null ? WorkLimit.MaxItems : int.MaxValue;
 
     /// <summary>Returns the items of a collection. An item of a set or of a list is its own key.</summary>
@@ -49,7 +54,8 @@ internal sealed partial class ValueComparison
         var copies = EntriesOf(pair.Copy) ?? [];
         var hasOtherCount = entries.Count != copies.Count || pair.HasOtherCount;
         var difference = hasOtherCount ? ReportValue(pair.Value, copies is [] ? null : pair.Copy, inner) : null;
-        difference ??= CompareComparers(pair, inner) ?? CompareEntries(pair, inner with { Union = null }, entries, copies);
+        var ofItems = inner with { Union = null, MayBeChanged = inner.MayBeChanged && (hasOtherCount || !IsReversedStack(pair, entries, copies)) };
+        difference ??= CompareComparers(pair, inner, entries, copies) ?? CompareEntries(pair, ofItems, entries, copies);
         if (difference is null || _search is not null)
             return difference;
         if (entries.Exists(entry => entry.Key is string text && !Scalars.IsKept(text)))
@@ -58,11 +64,44 @@ internal sealed partial class ValueComparison
         return isReserved ? new(inner.Member, ReservedKey) : difference;
     }
 
-    private ValueDifference? CompareComparers(Pair pair, Place inner)
+    /// <summary>Both JSON libraries do that by themselves, so it is never taken for the work of a callback.</summary>
+    private bool IsReversedStack(Pair pair, List<Entry> entries, List<Entry> copies) => pair.Type.IsStack && entries.Count > 1
+        && entries.Index().All(one => IsSame(one.Item, copies[^(one.Index + 1)]));
+
+    private ValueDifference? CompareComparers(Pair pair, Place inner, List<Entry> entries, List<Entry> copies)
     {
-        var comparer = Comparers.In(pair.Value, pair.Type.Comparer);
-        var ofCopy = Comparers.In(pair.Copy, _rules.Of(pair.Copy.GetType()).Comparer);
-        return Comparers.AreEqual(comparer, ofCopy) || (inner.MayBeChanged && ofCopy is not null) ? null : Report(inner, OtherComparer);
+        var ofCopy = ComparerOf(pair.Copy);
+        if (!Comparers.AreEqual(ComparerOf(pair.Value), ofCopy))
+        {
+            var isOnPurpose = inner.MayBeChanged && ofCopy is not null && !MayBeInitial(inner, one => Comparers.AreEqual(ComparerOf(one), ofCopy));
+            return isOnPurpose ? null : Report(inner, OtherComparer);
+        }
+
+        // An ordinal comparer counts as the default only while it gives the same order.
+        var hasOtherOrder = pair.Type.IsSorted && entries is [{ Key: string }, ..]
+            && !entries.Select(one => one.Key).SequenceEqual(copies.Select(one => one.Key))
+            && entries.Select(one => one.Key).ToHashSet().SetEquals(copies.Select(one => one.Key));
+        return hasOtherOrder ? Report(inner, OtherComparer) : null;
+
+        object? ComparerOf(object collection) => Comparers.In(collection, _rules.Of(collection.GetType()).Comparer);
+    }
+
+    /// <summary>
+    /// Moves each copy to the position of an equal item. The changed items then meet each other. Otherwise a sort could hide a loss,
+    /// because the wrong partner looks like a change on purpose.
+    /// </summary>
+    private void Align(List<Entry> entries, List<Entry> copies)
+    {
+        var open = Enumerable.Range(0, entries.Count).ToList();
+        for (var at = 0; at < entries.Count; at++)
+        {
+            var entry = entries[at];
+            var found = open.OrderBy(other => other != at).FirstOrDefault(other => _trials++ < MaxTrials && IsSame(entry, copies[other]), -1);
+            if (found < 0)
+                continue;
+            (copies[at], copies[found]) = (copies[found], copies[at]);
+            open.Remove(at);
+        }
     }
 
     private ValueDifference? CompareEntries(Pair pair, Place inner, List<Entry> entries, List<Entry> copies)
@@ -71,6 +110,8 @@ internal sealed partial class ValueComparison
         var candidates = new Candidates(copies);
         var hasKeys = pair.Type.IsUnordered || pair.Value is IDictionary;
         var keepsOrder = !inner.MayBeChanged && (!pair.Type.IsUnordered || pair.Copy.GetType().Is(TypeTraits.KeepsOrder));
+        if (!keepsOrder && _outer is null && pair.Value is not IDictionary && entries.Count == copies.Count && entries.Count is > 1 and <= MaxAligned)
+            Align(entries, copies);
         for (var at = 0; at < entries.Count; at++)
         {
             var entry = entries[at];
@@ -100,13 +141,16 @@ internal sealed partial class ValueComparison
         if (item is null)
             return false;
         item.HasMoved ??= item.Candidates.Searches++ >= Candidates.MaxSearches
-            || item.Candidates.Entries.Exists(other => IsSame(item.Entry.Key, other.Key) && IsSame(item.Entry.Value, other.Value));
+            || item.Candidates.Entries.Exists(other => IsSame(item.Entry, other));
         return item.HasMoved.Value || HasMoved(item.Outer);
+    }
 
-        // This comparison has seen the guessed pair, which must not count as equal.
-        bool IsSame(object? value, object? other) => RuntimeHelpers.TryEnsureSufficientExecutionStack()
-            && (value is null || other is null || !_seen.Contains(new(value, other, null!, default)))
-            && new ValueComparison(_rules, this, _isLimited).Find(value, other) is null;
+    private bool IsSame(Entry entry, Entry other)
+    {
+        return AreSame(entry.Key, other.Key) && AreSame(entry.Value, other.Value);
+
+        bool AreSame(object? value, object? copy) => RuntimeHelpers.TryEnsureSufficientExecutionStack()
+            && new ValueComparison(_rules, this, _isLimited) { SkipsGuesses = true }.Find(value, copy) is null;
     }
 
     /// <summary>The items in the copy of a collection.</summary>

@@ -50,6 +50,9 @@ internal sealed partial class ValueComparison
         _isLimited = isLimited;
     }
 
+    /// <summary>True if this comparison tests a guess of the outer one. The pairs within a guess then do not count as equal.</summary>
+    private bool SkipsGuesses { get; init; }
+
     /// <summary>Returns the first difference; null if there is none.</summary>
     public ValueDifference? Find(object? value, object? copy)
     {
@@ -81,7 +84,9 @@ internal sealed partial class ValueComparison
         }
     }
 
-    private bool HasSeen(Pair pair) => _seen.Contains(pair) || _outer?.HasSeen(pair) == true;
+    private bool HasSeen(Pair pair, bool skipsGuesses) =>
+        (_seen.TryGetValue(pair, out var seen) && !(skipsGuesses && seen.Place.Item is not null))
+        || _outer?.HasSeen(pair, skipsGuesses || SkipsGuesses) == true;
 
     /// <summary>Compares scalars at once, and lets other objects wait.</summary>
     private ValueDifference? Compare(object? value, object? copy, Place place)
@@ -104,7 +109,7 @@ internal sealed partial class ValueComparison
         if (value.GetType() != copy.GetType() && !(type is { HasItems: true, Members: [] } && _rules.Of(copy.GetType()).HasItems))
             return ReportType(value, copy, place);
         var pair = new Pair(value, copy, type, place);
-        if (value is ValueType || (_outer?.HasSeen(pair) != true && _seen.Add(pair)))
+        if (value is ValueType || (_outer?.HasSeen(pair, SkipsGuesses) != true && _seen.Add(pair)))
             _waiting.Push(pair);
         return null;
     }
@@ -164,7 +169,7 @@ internal sealed partial class ValueComparison
 
     private ValueDifference? ReportType(object value, object copy, Place place)
     {
-        if (place.MayBeChanged && IsReplacement(value.GetType(), copy.GetType()))
+        if (place.MayBeChanged && IsReplacement(value.GetType(), copy.GetType(), place))
             return null;
         var remedy = place.Union is { } union ? _rules.RemedyForUnion(union) : _rules.RemedyForType(value.GetType(), copy.GetType());
         return Report(place, _rules.FindObstacle(value.GetType()) ?? $"would be read as another type. {remedy}");

@@ -185,6 +185,58 @@ public sealed class ValueRuleTests(ValueProviders providers) : IClassFixture<Val
         Assert.False(check.IsProven(new Wallet(), bytes: 1000));
     }
 
+    [Theory, MemberData(nameof(All))]
+    public async Task The_check_does_not_fill_a_cache_of_the_original(string format)
+    {
+        Filling[] values = [new(), new(), new()];
+        _ = values[0].Count;
+        values[1].Touch();
+
+        await providers.WriteAsync(format, values);
+
+        Assert.All(values, value => Assert.Equal((1, 1), (value.Count, value.ExemptCount)));
+    }
+
+    [Theory, InlineData(Binary), InlineData(TextJson)]
+    public Task A_read_only_view_does_not_lose_its_comparer(string format) => providers.AssertRefusedAsync(
+        format, new Box<IReadOnlyDictionary<string, int>>(new Dictionary<string, int>(StringComparer.OrdinalIgnoreCase).AsReadOnly()), "comparer");
+
+    [Theory, MemberData(nameof(AllJson))]
+    public Task A_subclass_of_a_collection_does_not_lose_another_collection(string format) =>
+        providers.AssertRefusedAsync(format, new Box<Cart>(new() { Notes = ["a"] }), "Cart.Notes");
+
+    [Fact]
+    public async Task A_setter_with_code_does_not_excuse_what_the_serializer_changes()
+    {
+        await providers.AssertRefusedAsync(TextJson, new Coded { Undo = new([1, 2]) }, "reverses a stack");
+        await providers.AssertRefusedAsync(TextJson, new Coded { Ticks = 0 }, "Coded.Ticks");
+        await providers.AssertRefusedAsync(TextJson, new Coded().WithId(Guid.NewGuid()), "Coded.Id");
+        await providers.AssertRefusedAsync(Json, new Seeded { Set = ["a"] }, "another comparer");
+        await providers.AssertRefusedAsync(Json, new Seeded { Line = new() }, "another type");
+
+        // Without ICU, the default comparer is ordinal too.
+        if (Comparer<string>.Default.Compare("a", "B") < 0)
+            await providers.AssertRefusedAsync(TextJson, new Coded { Sorted = new(["a", "B"], StringComparer.Ordinal) }, "another comparer");
+    }
+
+    [Fact]
+    public async Task Another_order_hides_no_loss()
+    {
+        await providers.AssertRefusedAsync(TextJson, new Reversing { Switches = [new() { Level = 0 }, new() { Level = 5 }] }, "Dimmer.Level");
+        await providers.AssertRefusedAsync(TextJson, new Box<ImmutableHashSet<(Stack<int>, int)>>([(new([1, 2]), 1)]), "Value");
+    }
+
+    [Theory, InlineData(TextJson, "Numbered._cents"), InlineData(Unknown, "Numbered.Cents")]
+    public async Task A_private_field_whose_id_is_ignored_is_lost_only_if_a_getter_shows_that(string format, string member)
+    {
+        var value = new Numbered();
+        _ = value.Length;
+        await providers.WriteAsync(format, value);
+        value.Pay(5);
+
+        await providers.AssertRefusedAsync(format, value, member);
+    }
+
     [GenerateSerializer]
     internal sealed record Box<T>(T Value);
 
@@ -231,6 +283,66 @@ public sealed class ValueRuleTests(ValueProviders providers) : IClassFixture<Val
     internal sealed class Switch
     {
         [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] public bool IsOn { get; set; } = true;
+    }
+
+    internal sealed class Coded
+    {
+        public string Name { get; set => field = value.Trim(); } = "";
+
+        public Stack<int> Undo { get; set; } = [];
+
+        public SortedSet<string> Sorted { get; set; } = [];
+
+        [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] public long Ticks { get; set; } = Random.Shared.NextInt64(1, long.MaxValue);
+
+        public Guid Id { get; private set => field = value == Guid.Empty ? field : value; } = Guid.AllBitsSet;
+
+        public Coded WithId(Guid id)
+        {
+            Id = id;
+            return this;
+        }
+    }
+
+    [GenerateSerializer]
+    internal sealed class Seeded
+    {
+        [Id(0)] public string Name { get; set => field = value.Trim(); } = "";
+
+        [Id(1)] public HashSet<string> Set { get; set; } = new(StringComparer.OrdinalIgnoreCase);
+
+        [Id(2)] public Position Line { get; set; } = new Discount();
+    }
+
+    [GenerateSerializer]
+    internal class Position;
+
+    [GenerateSerializer]
+    internal sealed class Discount : Position;
+
+    internal sealed class Dimmer
+    {
+        [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] public int Level { get; set; } = 9;
+    }
+
+    internal sealed class Reversing : IJsonOnDeserialized
+    {
+        public List<Dimmer> Switches { get; set; } = [];
+
+        public void OnDeserialized() => Switches.Reverse();
+    }
+
+    [GenerateSerializer]
+    internal sealed class Numbered
+    {
+        [Id(0)] private int? _length;
+        [Id(1)] private long _cents;
+
+        public int Length => _length ??= 4;
+
+        [Newtonsoft.Json.JsonIgnore] public long Cents => _cents;
+
+        public void Pay(long amount) => _cents += amount;
     }
 
 #pragma warning disable ORLEANS0004 // Members without an [Id] are the subject of these tests.
@@ -329,6 +441,41 @@ public sealed class ValueRuleTests(ValueProviders providers) : IClassFixture<Val
         [JsonIgnore] public string? Hash { get; set; }
 
         [JsonIgnore] public int Length => Hash![100];
+    }
+
+    [GenerateSerializer]
+    internal sealed class Cart : List<int>
+    {
+        [Id(0)] public int Size { get; set; }
+
+        public List<string> Notes { get; set; } = [];
+    }
+
+    [GenerateSerializer]
+    internal sealed class Filling
+    {
+        private readonly List<int> _cache = [];
+        [NonSerialized] private readonly List<int> _exempt = [];
+        private bool _isFilled;
+        private int _touches;
+
+        [Id(0)] public string? Name { get; set; }
+
+        public int Count => Fill()._cache.Count;
+
+        public int ExemptCount => Fill()._exempt.Count;
+
+        public void Touch() => _touches++;
+
+        private Filling Fill()
+        {
+            if (_isFilled)
+                return this;
+            _cache.Add(_touches);
+            _exempt.Add(_touches);
+            _isFilled = true;
+            return this;
+        }
     }
 #pragma warning restore ORLEANS0004
 }
