@@ -1,15 +1,17 @@
 using System.CommandLine;
 using Orleans.Replication.BinaryClasses.Classes;
+using Orleans.Replication.BinaryClasses.Rule;
 using Orleans.Replication.BinaryClasses.Runs;
 
 var seed = new Option<int>("--seed") { Description = "Chooses the classes and their values.", DefaultValueFactory = _ => 1 };
 var count = new Option<ushort>("--classes") { Description = "The number of pairs of classes.", DefaultValueFactory = _ => 40 };
 var show = new Option<ushort?>("--show") { Description = "Runs only this pair, and prints its source and its errors." };
+var rule = new Option<bool>("--rule") { Description = "Writes single classes with all three serializers, in place of pairs." };
 var command = new RootCommand("Generates pairs of classes that differ by an edit. Their binary reads and contracts must agree.")
 {
-    seed, count, show,
+    seed, count, show, rule,
 };
-command.SetAction(RunAsync);
+command.SetAction(given => given.GetValue(rule) ? RunRuleAsync(given) : RunAsync(given));
 return await command.Parse(args).InvokeAsync();
 
 async Task<int> RunAsync(ParseResult given)
@@ -26,4 +28,13 @@ async Task<int> RunAsync(ParseResult given)
     if (given.GetValue(show) is not null)
         Report.Show(trials[0]);
     return Report.Summarize(trials) == 0 ? 0 : 1;
+}
+
+async Task<int> RunRuleAsync(ParseResult given)
+{
+    var shown = given.GetValue(show);
+    var classes = RuleClass.Generate(given.GetValue(seed), shown + 1 ?? given.GetValue(count));
+    if (shown is not null)
+        Console.WriteLine(classes[^1].Source);
+    return await RuleRun.RunAsync(shown is null ? classes : classes[^1..], showsAll: shown is not null) == 0 ? 0 : 1;
 }

@@ -20,17 +20,18 @@ internal static class ClassLibrary
     public static Assembly Compile(string name, string[] sources)
     {
         var trees = sources.Select(source => CSharpSyntaxTree.ParseText(source));
-        var classes = CSharpCompilation.Create(name, trees, References, new(OutputKind.DynamicallyLinkedLibrary));
+        var options = new CSharpCompilationOptions(OutputKind.DynamicallyLinkedLibrary, nullableContextOptions: NullableContextOptions.Annotations);
+        var classes = CSharpCompilation.Create(name, trees, References, options);
         CSharpGeneratorDriver.Create((IIncrementalGenerator)Activator.CreateInstance(Generator)!)
             .RunGeneratorsAndUpdateCompilation(classes, out var complete, out var diagnostics);
         using var image = new MemoryStream();
         var result = complete.Emit(image);
-        if (diagnostics.Concat(result.Diagnostics).FirstOrDefault(one => one.Severity == DiagnosticSeverity.Error) is { } error)
-            throw new InvalidOperationException($"A generated class is invalid: {error}\n{error.Location.SourceTree}");
+        if (diagnostics.Concat(result.Diagnostics).Where(one => one.Severity == DiagnosticSeverity.Error).ToList() is [var first, ..] errors)
+            throw new InvalidOperationException($"A generated class is invalid:\n{string.Join('\n', errors.Take(5))}\n{first.Location.SourceTree}");
         image.Position = 0;
         return AssemblyLoadContext.Default.LoadFromStream(image);
     }
 
     private static bool IsNeeded(string path) => Path.GetFileName(path).Split('.')
-        is ["System", ..] or ["Orleans", "Serialization", ..] or ["Microsoft", "Extensions", "Options" or "DependencyInjection", ..];
+        is ["System" or "Newtonsoft", ..] or ["Orleans", "Serialization", ..] or ["Microsoft", "Extensions", "Options" or "DependencyInjection", ..];
 }
