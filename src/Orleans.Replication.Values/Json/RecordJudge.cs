@@ -5,6 +5,7 @@ using System.Runtime.InteropServices;
 using System.Text.Json;
 using Newtonsoft.Json;
 using Newtonsoft.Json.Serialization;
+using Orleans.Replication.Serialization.Classes;
 
 namespace Orleans.Replication.Serialization.Json;
 
@@ -270,8 +271,14 @@ internal sealed class RecordJudge(
         }
 
         var inner = BlameOfItems(collection, blame);
+
+        // A set can have another order in each reading. As a difference, that would decide by chance which reading is better.
+        var unordered = collection.GetType().IsUnordered ? items.ToHashSet(ReferenceEqualityComparer.Instance) : null;
         foreach (var (part, item) in list.EnumerateArray().Zip(items))
-            Walk(part, item, slot, inner);
+        {
+            var id = unordered is null ? null : TextOf(part, "$id"u8) ?? TextOf(part, "$ref"u8);
+            Walk(part, id is not null && _read.TryGetValue(id, out var read) && unordered!.Contains(read) ? read : item, slot, inner);
+        }
     }
 
     private void WalkEntries(JsonElement stored, IDictionary map, Slot slot, Blame blame)

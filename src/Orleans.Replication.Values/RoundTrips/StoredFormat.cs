@@ -54,7 +54,7 @@ internal abstract class StoredFormat(TypeModels models) : ComparisonRules
     protected virtual bool IsConverted(Type type) => models.ConversionOf(type) == Conversion.Custom;
 
     /// <summary>True for a declared member that the application expects back, even if the serializer does not write it.</summary>
-    /// <remarks>A serializer that ignores [Id] does not store a private member. That is a loss only if a getter shows it.</remarks>
+    /// <remarks>A serializer that ignores [Id] does not store a private member. It may be a cache, so it counts as an unstored field.</remarks>
     protected virtual bool LooksStored(MemberInfo member) => member.IsDefined(typeof(IdAttribute)) && PublicGetters.IsPublicGetter(member);
 
     /// <summary>Returns further members of which the application decides whether they come back.</summary>

@@ -33,6 +33,8 @@ internal sealed partial class ValueComparison
         }
     }
 
+    private static bool HasId(FieldInfo field) => MemberNames.PropertiesFor(field).Prepend(field).Any(member => member.Has<IdAttribute>());
+
     /// <summary>A stored member with another value has been judged already, and its field with it.</summary>
     private static bool IsBehindChangedMember(UnstoredField field, Pair pair) => field.Readers.Any(reader =>
         pair.Type.Members.Contains(reader) && TryGet(reader, pair.Value, out var value) && TryGet(reader, pair.Copy, out var copy)
@@ -57,12 +59,20 @@ internal sealed partial class ValueComparison
     {
         if (value?.GetType() is not { IsArray: false } type || !type.Is(TypeTraits.Exchangeable) || type.Is(TypeTraits.ReadOnly))
             return value;
-        var count = ((IEnumerable)value).Cast<object>().Take(WorkLimit.MaxItems).Count();
-        if (count == WorkLimit.MaxItems || (count > 0 && _limit?.TrySpend(count) == false))
+        try
+        {
+            var count = ((IEnumerable)value).Cast<object>().Take(WorkLimit.MaxItems).Count();
+            if (count == WorkLimit.MaxItems || (count > 0 && _limit?.TrySpend(count) == false))
+                return value;
+            return _rules.Of(type).Comparer is { } comparer
+                ? type.GetConstructor([type, comparer.PropertyType])?.Invoke([value, comparer.GetValue(value)]) ?? value
+                : type.GetConstructor([type])?.Invoke([value]) ?? value;
+        }
+        catch (Exception error) when (error is InvalidOperationException or TargetInvocationException)
+        {
+            // Another thread is changing the cache.
             return value;
-        return _rules.Of(type).Comparer is { } comparer
-            ? type.GetConstructor([type, comparer.PropertyType])?.Invoke([value, comparer.GetValue(value)]) ?? value
-            : type.GetConstructor([type])?.Invoke([value]) ?? value;
+        }
     }
 
     private ValueDifference? FindHidden()
@@ -84,12 +94,15 @@ internal sealed partial class ValueComparison
     private ValueDifference? CompareUnstored(Pair pair)
     {
         var lost = Array.FindAll(pair.Type.Unstored, one => !IsBehindChangedMember(one, pair)
-            && Differ(OmittedFields.AllFields, one.Field.GetValue(pair.Value), one.Field.GetValue(pair.Copy)));
+            && MayDiffer(one.Field, pair));
         if (lost is [])
             return null;
         if (_rules.SeeksUnstoredFields)
             return HasMoved(pair.Place.Item) ? null : new(lost[0].Field, "");
 
+        // The application has declared this field as stored, and no getter can fill it again.
+        if (Array.Find(lost, one => one.Readers is [] && HasId(one.Field)) is { Field: var declared })
+            return Report(pair.Place with { Member = declared }, $"{OtherValue}. {_rules.RemedyFor(declared, declared.GetValue(pair.Value))}");
         if (FindSign(pair, lost) is not { Member: var sign })
         {
             if (pair.Place.Item is null)
@@ -126,6 +139,19 @@ internal sealed partial class ValueComparison
     private bool IsSign(PublicGetter getter, object original, object copy, object twin) => TryRead(getter, original, out var value)
         && (!TryRead(getter, copy, out var read) || Differ(_rules, value, read))
         && TryRead(getter, twin, out var again) && !Differ(_rules, value, again);
+
+    /// <summary>A field can hold any object. If the comparison fails, as when another thread changes a cache, the getters decide.</summary>
+    private bool MayDiffer(FieldInfo field, Pair pair)
+    {
+        try
+        {
+            return Differ(OmittedFields.AllFields, field.GetValue(pair.Value), field.GetValue(pair.Copy));
+        }
+        catch (Exception error) when (error is not OutOfMemoryException)
+        {
+            return true;
+        }
+    }
 
     /// <summary>False also if the limit ends the comparison.</summary>
     private bool Differ(ComparisonRules rules, object? value, object? copy) => !ReferenceEquals(value, copy)

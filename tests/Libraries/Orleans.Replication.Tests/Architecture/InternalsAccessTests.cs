@@ -44,6 +44,8 @@ public sealed partial class InternalsAccessTests
         "StateMethod.cs: NonPublic", "MovedTypes.cs: GetType", "JsonProbe.cs: GetType", "FailureFilter.cs: GetType",
         // The code of the application.
         "ViewCode.cs: NonPublic", "SelectorCode.cs: GetMethod", "SelectorCode.cs: NonPublic",
+        // The protected collection of a read-only view of .NET.
+        "Comparers.cs: NonPublic",
         // Whether a grain overrides a protected method.
         "DeclaredContracts.cs: NonPublic",
         // Our own generic methods.

@@ -172,6 +172,20 @@ public sealed class ValueRuleTests(ValueProviders providers) : IClassFixture<Val
         await providers.AssertRefusedAsync(TextJson, new Box<object>(1), "as a JsonElement");
     }
 
+    [Theory, InlineData(TextJson), InlineData(Unknown)]
+    public async Task A_field_with_an_id_is_not_lost_although_only_a_method_shows_it(string format) =>
+        await providers.AssertRefusedAsync(format, new Paying(new Title()), "Paying._badge");
+
+    [Fact]
+    public async Task The_order_of_a_set_does_not_decide_whether_its_items_are_read()
+    {
+        for (var round = 0; round < 40; round++)
+        {
+            var read = await providers.WriteAsync(Json, new Box<ImmutableHashSet<Paying>>([new(new Medal { Rank = 5 }), new(new Title())]));
+            Assert.Equal([nameof(Medal), nameof(Title)], read.Value.Select(one => one.NameBadge()).Order());
+        }
+    }
+
     [Fact]
     public void System_Text_Json_proves_plain_classes_only()
     {
@@ -268,6 +282,29 @@ public sealed class ValueRuleTests(ValueProviders providers) : IClassFixture<Val
     internal sealed class Blocklist
     {
         [Id(0)] public HashSet<string> Set { get; } = new(StringComparer.OrdinalIgnoreCase);
+    }
+
+    [GenerateSerializer]
+    internal abstract class Badge;
+
+    [GenerateSerializer]
+    internal sealed class Title : Badge;
+
+    [GenerateSerializer]
+    internal sealed class Medal : Badge
+    {
+        [Id(0)] public int Rank { get; set; }
+    }
+
+    [GenerateSerializer]
+    internal sealed class Paying()
+    {
+        [Id(0)] private readonly Badge _badge = new Medal { Rank = 1 };
+
+        internal Paying(Badge badge)
+            : this() => _badge = badge;
+
+        public string NameBadge() => _badge.GetType().Name;
     }
 
     internal union Unmarked(Coins, Line);
