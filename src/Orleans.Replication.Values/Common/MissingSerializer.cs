@@ -8,7 +8,7 @@ internal static class MissingSerializer
     private const string Remedy =
         "Add [GenerateSerializer] to the type, and [Id(0)], [Id(1)] and so on to its members. A union needs "
         + "[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties)] instead. The project of the type needs the package "
-        + "Microsoft.Orleans.Sdk.";
+        + "Microsoft.Orleans.Sdk. For a type of a library, such as JsonElement, store its text, or add a converter with [RegisterConverter].";
 
     /// <summary>True if a type or its base class has no serializer. Orleans has no exception type for the latter.</summary>
     public static bool IsCauseOf(Exception error) => error is CodecNotFoundException

@@ -36,6 +36,9 @@ internal sealed class JsonFormat : StoredFormat
         + "keys $type and $ref. Store a List, and mark a computed getter [Newtonsoft.Json.JsonIgnore]. A constructor needs parameters with "
         + "the names of its members.";
 
+    public override string RemedyForComparer =>
+        "Or let the member's initializer create a mutable collection with that comparer, and never replace that collection.";
+
     private bool AwaitsUpgrade => _contracts?.MayUseNewest() == false;
 
     public override ProvenMember[]? ProveClass(Type type)

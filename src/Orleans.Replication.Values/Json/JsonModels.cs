@@ -118,6 +118,9 @@ internal sealed class JsonModels(JsonSerializerSettings settings, IContractResol
             JsonDictionaryContract when !_probe.CanCreate(type) => "Store a Dictionary.",
             JsonObjectContract when type.Definition == typeof(Memory<>) || type.Definition == typeof(ReadOnlyMemory<>)
                 || type.Definition == typeof(PriorityQueue<,>) => "Store an array or a List.",
+            JsonObjectContract when type.UnionValue is not null && _probe.FindType($"{type.FullName}, {type.Assembly.GetName().Name}") is null
+                && settings.TypeNameHandling.HasFlag(TypeNameHandling.Objects) && !type.Has<GenerateSerializerAttribute>() =>
+                "Give the union [Orleans.GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties)].",
             JsonObjectContract when type.IsOfApplication && !_probe.CanCreate(type) =>
                 "Give it a constructor without parameters, or mark one [Newtonsoft.Json.JsonConstructor].",
             _ => null,

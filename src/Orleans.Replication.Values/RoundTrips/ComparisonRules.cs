@@ -95,6 +95,9 @@ internal abstract class ComparisonRules
     /// <summary>Returns a sentence that says how an object can keep its class.</summary>
     public virtual string RemedyForType(Type original, Type read) => "Declare its exact type, and give it no initial value of another one.";
 
+    /// <summary>A sentence that says how a collection can keep its comparer, if there is a way.</summary>
+    public virtual string RemedyForComparer => "";
+
     /// <summary>Returns a sentence that says how a union can keep its case.</summary>
     public virtual string RemedyForUnion(Type union) => "";
 

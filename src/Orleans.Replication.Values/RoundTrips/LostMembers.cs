@@ -31,6 +31,7 @@ internal sealed partial class LostMembers(ILogger logger)
 
     [LoggerMessage(Level = LogLevel.Warning, Message =
         "A {Class} has so much data in fields that are not stored that its writes are not checked completely. The limits are {MaxParts} "
-        + "parts, and {MaxItems} items of one collection. Mark each cache or buffer [System.NonSerialized].")]
+        + "parts, and {MaxItems} items of one collection. Give each field with data an [Id], or it can lose that data. Mark each cache or "
+        + "buffer [System.NonSerialized].")]
     private partial void LogTooLarge(Type @class, int maxParts, int maxItems);
 }

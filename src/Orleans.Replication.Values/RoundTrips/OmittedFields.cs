@@ -29,7 +29,7 @@ internal sealed class OmittedFields(bool seeksOmitted) : ComparisonRules
     /// <param name="namesTypes">False if each object has its declared type. The objects are then not visited.</param>
     public static bool AreIn(object root, bool namesTypes) =>
         AreDeclaredIn(root.GetType())
-        || (namesTypes && new ValueComparison(Seeking).Search(root, type => AreDeclaredIn(type) ? type.Name : null) is not null);
+        || (namesTypes && new ValueComparison(Seeking).Search(root, (type, _) => AreDeclaredIn(type) ? type.Name : null) is not null);
 
     /// <summary>Returns the name of an omitted field with another value in the decoded copy; null if there is none.</summary>
     public static string? FindLost(object root, object copy) =>
@@ -53,7 +53,8 @@ internal sealed class OmittedFields(bool seeksOmitted) : ComparisonRules
         };
     }
 
-    private static bool IsScalar(Type type) => type.Is(TypeTraits.Value) || type.Is(TypeTraits.BuiltIn);
+    private static bool IsScalar(Type type) =>
+        type.Is(TypeTraits.Value) || type.Is(TypeTraits.BuiltIn) || (type.IsSZArray && type.GetElementType()!.IsPrimitive);
 
     private static IEnumerable<Type> PartsOf(Type type) => type.Levels.SelectMany(level => level.Parts);
 

@@ -27,5 +27,5 @@ internal sealed class RoundTripCheck(StoredFormat format, LostMembers? warnings 
 
     /// <summary>Returns a part of a value that the format can never store; null if there is none.</summary>
     public ValueDifference? FindObstacle<T>(T value) => new ValueComparison(format).Search(value, format.FindObstacleIn)
-        ?? (format.FindObstacleIn(typeof(T)) is { } obstacle ? new(Member: null, obstacle) : null);
+        ?? (format.FindObstacleIn(typeof(T), value) is { } obstacle ? new(Member: null, obstacle) : null);
 }

@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Globalization;
 using System.Numerics;
+using System.Runtime.InteropServices;
 using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
@@ -24,6 +25,7 @@ internal static class Scalars
         (DateTime one, DateTime other) => one.Kind == other.Kind && (one == other || IsSkippedTo(one, other)),
         (DateTimeOffset one, DateTimeOffset other) => one.EqualsExact(other),
         (byte[] one, byte[] other) => one.AsSpan().SequenceEqual(other),
+        (Array one, Array other) => one.GetType() == other.GetType() && BytesOf(one).SequenceEqual(BytesOf(other)),
         (StringBuilder one, StringBuilder other) => one.Equals(other),
 
         // A grain or an observer is stored as its reference.
@@ -87,6 +89,10 @@ internal static class Scalars
     /// </summary>
     private static bool IsSkippedTo(DateTime time, DateTime copy) =>
         time.Kind == DateTimeKind.Local && TimeZoneInfo.Local.IsInvalidTime(time) && time.ToUniversalTime() == copy.ToUniversalTime();
+
+    /// <param name="numbers">An array of a primitive type.</param>
+    private static ReadOnlySpan<byte> BytesOf(Array numbers) =>
+        MemoryMarshal.CreateReadOnlySpan(ref MemoryMarshal.GetArrayDataReference(numbers), Buffer.ByteLength(numbers));
 
     private static bool IsSameJson(string? one, string? other)
     {

@@ -38,8 +38,8 @@ internal abstract class StoredFormat(TypeModels models) : ComparisonRules
 
     public override string? FindObstacle(Type type) => models.FindObstacle(type);
 
-    /// <inheritdoc cref="TypeModels.FindObstacleIn"/>
-    public string? FindObstacleIn(Type type) => models.FindObstacleIn(type);
+    /// <summary>Says why the serializer fails at a value that has this declared or actual type; null if no reason is known.</summary>
+    public virtual string? FindObstacleIn(Type type, object? value) => models.FindObstacleIn(type);
 
     /// <summary>Returns the sentence that says how the application gives a value up.</summary>
     /// <param name="ignore">The full name of the serializer's own attribute for that.</param>

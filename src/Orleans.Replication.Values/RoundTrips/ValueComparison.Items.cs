@@ -10,13 +10,13 @@ internal sealed partial class ValueComparison
 {
     private const string ReservedKey = "has a key that JSON uses itself, such as $id or $type. Put a prefix before keys from users.";
 
-    private const string OtherComparer = "would be read with another comparer. Normalize the keys, as with ToLowerInvariant(), and use "
-        + "the default comparer. Or let the member's initializer set the comparer, and fill that collection in place of a new one.";
-
     /// <summary>The pairs of items that one comparison may try in <see cref="Align"/>, and the largest collection for that.</summary>
     private const int MaxTrials = 2000, MaxAligned = 32;
 
     private int _trials;
+
+    private string OtherComparer => "would be read with another comparer. Normalize the keys, as with ToLowerInvariant(), and use the "
+        + $"default comparer. {_rules.RemedyForComparer}";
 
     private int MaxItems => _isLimited && _limit is not null ? WorkLimit.MaxItems : int.MaxValue;
 

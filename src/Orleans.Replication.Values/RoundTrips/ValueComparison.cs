@@ -33,8 +33,8 @@ internal sealed partial class ValueComparison
     /// <summary>True if the limit also holds for the members of this value, because the record does not bound its size.</summary>
     private readonly bool _isLimited;
 
-    /// <summary>Null unless a value is searched. Returns a text for the type that ends the search.</summary>
-    private Func<Type, string?>? _search;
+    /// <summary>Null unless a value is searched. Returns a text for the type and the value that end the search.</summary>
+    private Func<Type, object?, string?>? _search;
 
     /// <param name="limit">Bounds the work on what is not stored. Null for no bound.</param>
     public ValueComparison(ComparisonRules rules, WorkLimit? limit = null)
@@ -63,7 +63,7 @@ internal sealed partial class ValueComparison
     }
 
     /// <summary>Returns the first member with a value whose declared or actual type gets a text; null if there is none.</summary>
-    public ValueDifference? Search(object? value, Func<Type, string?> describe)
+    public ValueDifference? Search(object? value, Func<Type, object?, string?> describe)
     {
         _search = describe;
         return Find(value, value);
@@ -96,7 +96,7 @@ internal sealed partial class ValueComparison
         var type = _rules.Of((value ?? copy)!.GetType());
         if (type.Mode == ComparisonMode.Converted || (_rules.SeeksUnstoredFields && !type.MayHoldUnstored))
             return null;
-        if (_search is not null && (_search(type.Type) ?? (place.Member is { } member ? _search(member.ValueType) : null)) is { } found)
+        if (_search is not null && (_search(type.Type, value) ?? (place.Member is { } own ? _search(own.ValueType, value) : null)) is { } found)
             return new(place.Member, found);
         if (value is null || copy is null)
             return ReportValue(value, copy, place);

@@ -1,3 +1,4 @@
+using System.Collections.Immutable;
 using System.Reflection;
 using System.Text.Json;
 using System.Text.Json.Serialization;
@@ -28,6 +29,9 @@ internal sealed class TextJsonFormat(TextJsonModels models) : StoredFormat(model
     } && !HasOwnResolver(models.Options);
 
     public override string UsualCauses => "System.Text.Json needs a constructor whose parameters have the names and the types of members.";
+
+    public override string RemedyForComparer => "Or let the member's initializer create a mutable collection with that comparer, in a class "
+        + $"without parameters in its constructor, and give the member [{Namespace}.JsonObjectCreationHandling(JsonObjectCreationHandling.Populate)].";
 
     /// <summary>What the options would store without the application's resolver.</summary>
     private TextJsonModels Unmodified => field ??= new(new(models.Options) { TypeInfoResolver = new DefaultJsonTypeInfoResolver() });
@@ -60,6 +64,12 @@ internal sealed class TextJsonFormat(TextJsonModels models) : StoredFormat(model
 
     public override bool ProveBuiltIn(Type type) => _isUsual && models.InfoOf(type) is not null && models.ConversionOf(type) == Conversion.None;
 
+    public override string? FindObstacleIn(Type type, object? value) =>
+        value is JsonElement { ValueKind: JsonValueKind.Undefined }
+        || (value?.GetType().Definition == typeof(ImmutableArray<>) && value.Equals(Activator.CreateInstance(value.GetType())))
+            ? "was never set, and System.Text.Json cannot write that. Give it an initial value, or declare it nullable."
+            : base.FindObstacleIn(type, value);
+
     public override string RemedyFor(MemberInfo member, object? value)
     {
         var exempt = HowToExempt(member, $"{Namespace}.JsonIgnore");
@@ -73,6 +83,7 @@ internal sealed class TextJsonFormat(TextJsonModels models) : StoredFormat(model
             FieldInfo { IsPublic: false } or PropertyInfo { SetMethod.IsPublic: false } or PropertyInfo { GetMethod.IsPublic: false }
                 when !isIncluded => $"Give it [{Namespace}.JsonInclude]. System.Text.Json ignores [Id]. {exempt}",
             _ when value is null || member.HasConditionalIgnore => $"Give it [{Namespace}.JsonIgnore(Condition = JsonIgnoreCondition.Never)].",
+            _ when value is JsonElement { ValueKind: JsonValueKind.Null } => "A JSON null is read as null there. Store null instead.",
             _ => "No constructor, setter or callback may reset it. System.Text.Json also reverses a stack, so use a List.",
         };
     }

@@ -91,7 +91,16 @@ internal sealed class ProviderValues(
         if (binary is not null && IsOrleansBinary && renamed is not null)
             return WriteWithTypes(value, kind, header.Span, state);
 
-        var record = await _codec.EncodeAsync(value, kind, header, cancellationToken).ConfigureAwait(false);
+        WrittenValue record;
+        try
+        {
+            record = await _codec.EncodeAsync(value, kind, header, cancellationToken).ConfigureAwait(false);
+        }
+        catch (Exception error) when (ReadBack.Explain(value, kind, error) is { } refusal)
+        {
+            throw refusal;
+        }
+
         var written = record with { Bytes = record.Bytes[header.Length..] };
         await ReadBack.CheckAsync(value, written, kind, cancellationToken).ConfigureAwait(false);
         return AddTypes<T>(record.Bytes, header.Length, state);
@@ -208,6 +217,13 @@ internal sealed class ProviderValues(
     private WrittenValue Encode<T>(T value, string kind)
     {
         Invariant.Holds(!usesStreams, "A write must be checked in the way in which its grain reads.");
-        return _codec.Encode(value, kind);
+        try
+        {
+            return _codec.Encode(value, kind);
+        }
+        catch (Exception error) when (ReadBack.Explain(value, kind, error) is { } refusal)
+        {
+            throw refusal;
+        }
     }
 }

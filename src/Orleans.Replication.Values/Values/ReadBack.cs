@@ -1,6 +1,7 @@
 using Newtonsoft.Json;
 using Orleans.Replication.Serialization.Json;
 using Orleans.Replication.Serialization.RoundTrips;
+using Orleans.Replication.Serialization.TextJson;
 using Orleans.Replication.Serialization.TypeNames;
 
 namespace Orleans.Replication.Serialization.Values;
@@ -59,6 +60,13 @@ internal sealed class ReadBack(ValueCodec codec, Func<WriteChecks, RoundTripChec
             RequireSame(value, copy, kind);
         return copy;
     }
+
+    /// <summary>Returns a refusal that names the member at which the serializer has failed; null to pass on its error.</summary>
+    public ArgumentException? Explain<T>(T value, string kind, Exception error) =>
+        error is NotSupportedException or InvalidOperationException && RoundTrips is { Format: TextJsonFormat } check
+        && check.FindObstacle(value) is { } obstacle
+            ? new($"{SubjectOf(value, kind)} cannot be stored, so nothing was written. {obstacle}")
+            : null;
 
     private static string SubjectOf<T>(T value, string kind) => $"{kind} ({WriteChecks.ClassOf(value)})";
 

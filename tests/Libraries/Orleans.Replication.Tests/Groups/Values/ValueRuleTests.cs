@@ -6,6 +6,7 @@ using System.Text.Json.Nodes;
 using System.Text.Json.Serialization;
 using Microsoft.Extensions.Logging;
 using Newtonsoft.Json.Linq;
+using Orleans.Replication.Serialization.Json;
 using Orleans.Replication.Serialization.RoundTrips;
 using Orleans.Replication.Serialization.TextJson;
 using static Orleans.Replication.Tests.Groups.Values.ValueProviders;
@@ -159,6 +160,16 @@ public sealed class ValueRuleTests(ValueProviders providers) : IClassFixture<Val
     }
 
     [Fact]
+    public void A_union_that_JSON_does_not_allow_gets_the_attribute_that_compiles()
+    {
+        var models = new JsonModels(
+            new() { TypeNameHandling = Newtonsoft.Json.TypeNameHandling.All, SerializationBinder = new NoTypes() }, own: null);
+
+        Assert.Contains("GenerateFieldIds.PublicProperties", models.FindObstacle(typeof(Unmarked)), StringComparison.Ordinal);
+        Assert.Null(models.FindObstacle(typeof(Reward)));
+    }
+
+    [Fact]
     public async Task System_Text_Json_names_the_attribute_that_helps()
     {
         const string Namespace = "[System.Text.Json.Serialization.";
@@ -170,6 +181,20 @@ public sealed class ValueRuleTests(ValueProviders providers) : IClassFixture<Val
         await providers.AssertRefusedAsync(TextJson, new Switch { IsOn = false }, "Switch.IsOn");
         await providers.AssertRefusedAsync(TextJson, new Box<Stack<int>>(new([1, 2])), "reverses a stack");
         await providers.AssertRefusedAsync(TextJson, new Box<object>(1), "as a JsonElement");
+        await providers.AssertRefusedAsync(TextJson, new Box<JsonElement>(default), "Value was never set");
+        await providers.AssertRefusedAsync(TextJson, new Box<ImmutableArray<int>>(default), "Value was never set");
+        await providers.AssertRefusedAsync(TextJson, new Box<Dictionary<Line, int>>(new() { [new("a", 1)] = 1 }), "Value has keys of the type");
+        await providers.AssertRefusedAsync(TextJson, new Box<JsonElement?>(JsonElement.Parse("null")), "Store null instead");
+        Assert.Contains("A", (await providers.WriteAsync(TextJson, new Populated { Set = { "a" } })).Set);
+    }
+
+    [Fact]
+    public async Task An_array_of_numbers_is_compared_whatever_its_length()
+    {
+        var histogram = new Histogram();
+        histogram.CountLast();
+
+        await providers.AssertRefusedAsync(TextJson, histogram, "Histogram._counts");
     }
 
     [Theory, InlineData(TextJson), InlineData(Unknown)]
@@ -316,6 +341,26 @@ public sealed class ValueRuleTests(ValueProviders providers) : IClassFixture<Val
     internal closed class Shape;
 
     internal sealed class Circle : Shape;
+
+    internal sealed class NoTypes : Newtonsoft.Json.Serialization.DefaultSerializationBinder
+    {
+        public override Type BindToType(string? assemblyName, string typeName) => throw new TypeLoadException();
+    }
+
+    internal sealed class Populated
+    {
+        [JsonObjectCreationHandling(JsonObjectCreationHandling.Populate)]
+        public HashSet<string> Set { get; set; } = new(StringComparer.OrdinalIgnoreCase);
+    }
+
+    internal sealed class Histogram
+    {
+        private readonly int[] _counts = new int[50_000];
+
+        public int Sum => _counts.Sum();
+
+        public void CountLast() => _counts[^1]++;
+    }
 
     internal sealed class Switch
     {
