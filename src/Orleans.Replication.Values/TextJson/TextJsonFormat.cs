@@ -31,7 +31,8 @@ internal sealed class TextJsonFormat(TextJsonModels models) : StoredFormat(model
     public override string UsualCauses => "System.Text.Json needs a constructor whose parameters have the names and the types of members.";
 
     public override string RemedyForComparer => "Or let the member's initializer create a mutable collection with that comparer, in a class "
-        + $"without parameters in its constructor, and give the member [{Namespace}.JsonObjectCreationHandling(JsonObjectCreationHandling.Populate)].";
+        + "without parameters in its constructor, and give the member "
+        + $"[{Namespace}.JsonObjectCreationHandling(JsonObjectCreationHandling.Populate)].";
 
     /// <summary>What the options would store without the application's resolver.</summary>
     private TextJsonModels Unmodified => field ??= new(new(models.Options) { TypeInfoResolver = new DefaultJsonTypeInfoResolver() });
