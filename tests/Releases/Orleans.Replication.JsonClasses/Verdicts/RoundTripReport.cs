@@ -28,13 +28,18 @@ internal static class RoundTripReport
             settings => ProviderValues.Of(Serializers.CreateServices(Build.Current, library, settings), "storage", "json"));
         var results = trials.ToLookup(trial => Try(library, trial.Class, providers[trial.Class.Settings]));
         var own = new Job(Build.Current, Build.Current);
-        var needless = results[Result.Refused].Where(trial => trial.Class.Edit == Edit.None && trial.IsRight(own)).ToList();
+        var needless = results[Result.Refused].Where(trial => trial.Class.Edit == Edit.None && trial.IsRight(own))
+            .Where(trial => !trial.Class.Members.Any(IsRefusedOnPurpose)).ToList();
         var counts = Enum.GetValues<Result>().Select(result => $"{results[result].Count()} {result}");
         Console.WriteLine($"The check of a write: {string.Join(", ", counts)}. Of the refused values, {needless.Count} would behave rightly.");
         foreach (var trial in results[Result.Wrong].Concat(needless))
             Console.WriteLine($"Class {trial.Class.Number}: {(needless.Contains(trial) ? "refused" : "wrongly acknowledged")}.");
         return [.. results[Result.Wrong].Select(trial => trial.Class)];
     }
+
+    /// <summary>A reset is a change of the value. The loss of a comparer is one too, although an empty collection does not show it yet.</summary>
+    private static bool IsRefusedOnPurpose(Member member) =>
+        member.Kind.Name == "callback resets" || member.Kind.Name.EndsWith("with comparer", StringComparison.Ordinal);
 
     private static Result Try(Assembly library, StateClass state, ProviderValues values)
     {
