@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Hosting;
 using Orleans.Replication.Providers.Transactions;
@@ -178,16 +179,21 @@ public sealed class RenamedTypesTests(RenamedTypesTests.Silo silo) : IClassFixtu
     private sealed class OtherRelease(Orleans.Serialization.OrleansJsonSerializer json) : IGrainStorageSerializer
     {
         private readonly JsonGrainStorageSerializer _default = new(json);
+        private readonly ConcurrentDictionary<string, BinaryData> _originals = [];
 
         public (string Now, string Then)[] Names { get; set; } = [];
 
-        public BinaryData Serialize<T>(T? input) => new(
-            Names.Aggregate(_default.Serialize(input).ToString(), (text, name) => text.Replace(name.Now, name.Then, StringComparison.Ordinal)));
+        public BinaryData Serialize<T>(T? input)
+        {
+            var own = _default.Serialize(input);
+            var renamed = Names.Aggregate(own.ToString(), (text, name) => text.Replace(name.Now, name.Then, StringComparison.Ordinal));
+            _originals[renamed] = own;
+            return new(renamed);
+        }
 
         /// <summary>The other release checks its own write, and knows its own names.</summary>
-        public T? Deserialize<T>(BinaryData input) => _default.Deserialize<T>(JsonWatch.IsChecking
-            ? new(Names.Aggregate(input.ToString(), (text, name) => text.Replace(name.Then, name.Now, StringComparison.Ordinal)))
-            : input);
+        public T? Deserialize<T>(BinaryData input) =>
+            _default.Deserialize<T>(JsonWatch.IsChecking ? _originals.GetValueOrDefault(input.ToString(), input) : input);
     }
 }
 
