@@ -15,8 +15,10 @@ internal sealed class BinaryFormat(ICodecProvider codecs) : StoredFormat(new Bin
         if (Of(type) is not { Mode: ComparisonMode.Parts, HasItems: false, HasCode: false, Unstored: [] } compared
             || BinaryModels.ClassOf(type) is not { } model)
             return null;
+
+        // A class of Orleans has no level of the application. Its values are compared.
         var levels = type.OwnLevels.ToList();
-        var isGenerated = levels.TrueForAll(StoresEachId) && (type.IsValueType || levels[^1].BaseType == typeof(object));
+        var isGenerated = levels is [.., var root] && levels.TrueForAll(StoresEachId) && (type.IsValueType || root.BaseType == typeof(object));
         var members = Array.ConvertAll(model.Members, one => one.Declared!);
         var isPlain = members.All(member => member.IsAutomatic) && !compared.Members.Except(members).Any();
         return isGenerated && isPlain ? [.. members.Select(member => new ProvenMember(member))] : null;
